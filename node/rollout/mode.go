@@ -183,6 +183,7 @@ func (r *Rollout) serveState(context.Context, struct{}) (stateResponse, error) {
 	s := r.state()
 	s.KeptEdits = r.keptEdits.Load() // before Switching, which a switch sets first
 	s.Switching = r.switching.Load()
+	s.Applying = r.applying.Load()
 	s.Applied = last.Digest
 	if !s.Switching && r.isUnfinished() {
 		s.Stuck = s.Error != ""

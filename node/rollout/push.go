@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// checkTimeout limits validation on the members, whose tables can be large.
+	// checkTimeout limits validation on the members, whose tables can be large, and likewise their switch to a configuration.
 	checkTimeout = 5 * time.Minute
-	// applyTimeout is how long a push waits for the members to apply it.
+	// applyTimeout is how long a push waits for the members to apply it while none of them is working on it.
 	applyTimeout = 30 * time.Second
 )
 
@@ -54,6 +54,8 @@ type (
 		// Switching means that the node is still updating its directory, and Stuck that Error prevents this.
 		Switching bool `json:"switching,omitempty"`
 		Stuck     bool `json:"stuck,omitempty"`
+		// Applying means that the node is downloading or loading a configuration. Older versions omit it.
+		Applying bool `json:"applying,omitempty"`
 		// Applied is the digest of the last version installed, and KeptEdits is set if that has left edited settings.
 		Applied   string `json:"applied,omitempty"`
 		KeptEdits bool   `json:"kept_edits,omitempty"`
@@ -249,7 +251,7 @@ func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 		if n.Down {
 			continue
 		}
-		if _, err := methodReapply.Call(ctx, r.o.Node.Call, n.Name, struct{}{}); !errors.Is(err, cluster.ErrNoMethod) {
+		if _, err := methodReapply.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{}); !errors.Is(err, cluster.ErrNoMethod) {
 			continue // awaitApplied reports other failures
 		}
 		if s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{}); err == nil && s.Digest != digest {
@@ -273,7 +275,7 @@ func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool
 	}
 	inventories := make([]drift.Inventory, len(nodes))
 	defects := make([]Defects, len(nodes))
-	for _, result := range methodCheck.CallAll(ctx, r.o.Node.Call, live, checkTimeout, q) {
+	for _, result := range methodCheck.CallAll(ctx, r.untilDown(r.o.Node.Call), live, checkTimeout, q) {
 		i := slices.IndexFunc(nodes, func(n api.PushedNode) bool { return n.Name == result.Node })
 		n := &nodes[i]
 		c := result.Response
@@ -292,48 +294,4 @@ func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool
 	}
 	reportMissingFiles(nodes, members, inventories, force)
 	return nodes, defects
-}
-
-// awaitApplied waits until the responsive members run the configuration out.Pushed. A later push or
-// applyTimeout ends the wait. Unless the push is partial, it makes the members replace the edited settings
-// that they have kept.
-func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer, partial bool) {
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
-	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	asked := map[string]bool{}
-	for {
-		waits := false
-		for i := range out.Nodes {
-			n := &out.Nodes[i]
-			if n.Down || n.Active {
-				continue
-			}
-			s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{})
-			installed := s.Applied == out.Pushed.Digest
-			n.Active = err == nil && !s.Switching && ((s.Digest == out.Pushed.Digest && !s.KeptEdits) || (partial && installed))
-			if installed && s.KeptEdits && !partial && !asked[n.Name] {
-				_, err := methodReapply.Call(ctx, r.o.Node.Call, n.Name, struct{}{})
-				asked[n.Name] = err == nil
-			}
-			n.Error = s.Error
-			if n.Active && !s.Stuck {
-				n.Error = ""
-			}
-			waits = waits || !n.Active
-		}
-		if !waits {
-			return
-		}
-		if newest := r.history().newest; newest.Number != out.Pushed.Number {
-			out.ReplacedBy = new(toAPIPushed(newest))
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
 }

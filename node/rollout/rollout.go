@@ -122,6 +122,8 @@ type Rollout struct {
 	// directory is changed only with writing held. switching is set meanwhile.
 	directory *workingcopy.Copy
 	switching atomic.Bool
+	// applying is set from the download of a configuration until it has been loaded.
+	applying atomic.Bool
 	// keptEdits is set if the latest switch has left edited settings in the file.
 	keptEdits atomic.Bool
 	// reapply asks Run to apply the newest configuration even if it has done so before.
@@ -364,6 +366,8 @@ type appliedRecord struct {
 
 // apply writes and loads the configuration x. overwrite replaces edited settings even if x changes only files.
 func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord, overwrite bool) error {
+	r.applying.Store(true)
+	defer r.applying.Store(false)
 	shared, err := r.loadComplete(ctx, x)
 	if err != nil {
 		return err

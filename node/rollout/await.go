@@ -1,0 +1,108 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/system/rpc"
+)
+
+// awaitInterval is how often a push checks on the members for which it waits.
+const awaitInterval = 100 * time.Millisecond
+
+// awaitApplied waits until the responsive members run the configuration out.Pushed. A later push ends the wait, and so
+// does applyTimeout without progress. Unless the push is partial, it makes the members replace the edited settings
+// that they have kept.
+func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer, partial bool) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	asked := map[string]bool{}
+	for deadline := time.Now().Add(applyTimeout); time.Now().Before(deadline); {
+		waits := false
+		for i := range out.Nodes {
+			n := &out.Nodes[i]
+			if n.Down || n.Active {
+				continue
+			}
+			if r.checkApplied(ctx, n, out.Pushed.Digest, partial, asked) {
+				deadline = time.Now().Add(applyTimeout)
+			}
+			waits = waits || (!n.Active && !n.Down)
+		}
+		if !waits {
+			return
+		}
+		if newest := r.history().newest; newest.Number != out.Pushed.Number {
+			out.ReplacedBy = new(toAPIPushed(newest))
+			return
+		}
+		if !ctxtime.Sleep(ctx, awaitInterval) {
+			return
+		}
+	}
+}
+
+// checkApplied records in n whether the member runs the configuration with this digest, and reports whether it is working
+// on it. asked holds the members that have been told to replace their edited settings.
+func (r *Rollout) checkApplied(ctx context.Context, n *api.PushedNode, digest string, partial bool, asked map[string]bool) (progress bool) {
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	s, err := methodState.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{})
+	if err != nil {
+		n.Down = r.isDown(n.Name)
+		return false
+	}
+	installed := s.Applied == digest
+	n.Active = !s.Switching && ((s.Digest == digest && !s.KeptEdits) || (partial && installed))
+	if installed && s.KeptEdits && !partial && !asked[n.Name] {
+		_, err := methodReapply.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{})
+		asked[n.Name] = err == nil
+	}
+	n.Error = s.Error
+	if n.Active && !s.Stuck {
+		n.Error = ""
+	}
+	return (s.Applying || s.Switching) && s.Error == "" // retrying after an error is no progress
+}
+
+// downGrace is how long a member must be down before an RPC to it is abandoned. A busy one can miss some heartbeats.
+const downGrace = 2 * time.Second
+
+// untilDown returns a transport whose RPCs fail with cluster.ErrUnreachable once the member is known to be down.
+func (r *Rollout) untilDown(send rpc.Transport) rpc.Transport {
+	return func(ctx context.Context, node, method string, request []byte) ([]byte, error) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		var watcher sync.WaitGroup
+		defer watcher.Wait()
+		defer cancel(nil)
+		watcher.Go(func() {
+			r.awaitDown(ctx, node)
+			cancel(cluster.ErrUnreachable)
+		})
+		response, err := send(ctx, node, method, request)
+		if err != nil && errors.Is(context.Cause(ctx), cluster.ErrUnreachable) {
+			return nil, cluster.ErrUnreachable
+		}
+		return response, err
+	}
+}
+
+// awaitDown waits until a member has been down for downGrace, or ctx ends.
+func (r *Rollout) awaitDown(ctx context.Context, name string) {
+	for aliveAt := time.Now(); time.Since(aliveAt) < downGrace && ctxtime.Sleep(ctx, awaitInterval); {
+		if !r.isDown(name) {
+			aliveAt = time.Now()
+		}
+	}
+}
+
+// isDown reports whether a member is known to be down.
+func (r *Rollout) isDown(name string) bool {
+	return slices.ContainsFunc(r.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name && !n.Alive })
+}
