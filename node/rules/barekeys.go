@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"quorumta/internal/config"
@@ -27,6 +29,8 @@ type ownDomains struct {
 	listeners []string
 	// qualify maps the name of a router to its qualify_domain.
 	qualify map[string]string
+	// derivedVars returns the variables that rules derive from the recipient.
+	derivedVars func() []string
 }
 
 // newOwnDomains compiles the policy of f.
@@ -34,6 +38,7 @@ func newOwnDomains(f *config.File) (*ownDomains, error) {
 	connect, connectErr := Stage(f, f.Policy.Connect, config.ConnectFacts()...)
 	rcpt, rcptErr := Stage(f, f.Policy.RCPT)
 	o := &ownDomains{env: f.Env(), clients: &decide.Clients{Connect: connect, Rcpt: rcpt}, listeners: namedListeners(f), qualify: map[string]string{}}
+	o.derivedVars = sync.OnceValue(func() []string { return derivedVariables(f, "rcpt") })
 	for i := range f.Routers {
 		if r := &f.Routers[i]; r.Redirect != nil {
 			o.qualify[r.Name] = mail.Fold(r.Redirect.QualifyDomain)
@@ -48,6 +53,9 @@ func namedListeners(f *config.File) []string {
 	z := f.Env().NewAnalyzer()
 	for _, r := range slices.Concat(f.Policy.Connect, f.Policy.RCPT) {
 		for _, expr := range ruleExpressions(&r) {
+			if !strings.Contains(expr, "listener") { // an analysis is slow
+				continue
+			}
 			used := z.Analyze(expr)
 			if !used.Uses("client.listener") {
 				continue
@@ -70,7 +78,7 @@ const maxListedListeners = 16
 // forRouter returns the value of route.Redirect.TakesBareKeys for a router with the given compiled condition.
 func (o *ownDomains) forRouter(f *config.File, r *config.Router, condition *policy.Condition) func(context.Context, *policy.Facts) (bool, error) {
 	testsRecipient := dependsOn(f, r.If, "rcpt")
-	derivedVars := derivedVariables(f, "rcpt")
+	derivedVars := o.derivedVars()
 	name := r.Name
 	return func(ctx context.Context, facts *policy.Facts) (bool, error) {
 		if o.isLocal(name, facts) {

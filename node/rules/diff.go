@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/aymanbagabas/go-udiff"
 	"go.yaml.in/yaml/v3"
@@ -98,9 +99,11 @@ func (v *settingValues) walk(n *yaml.Node, s Setting, id string) {
 		}
 	case yaml.SequenceNode:
 		var names []string
+		named := map[string]bool{}
 		for i, x := range n.Content {
 			entry, index := s, "["+strconv.Itoa(i)+"]"
-			if name := entryName(x); name != "" && !slices.Contains(names, name) {
+			if name := entryName(x); name != "" && !named[name] {
+				named[name] = true
 				names, index = append(names, name), "["+name+"]"
 				entry.Place += index
 			}
@@ -141,7 +144,11 @@ func (v *settingValue) differsFrom(other *settingValue) bool {
 		return v.names == nil && (other == nil || v.text != other.text)
 	}
 	common := func(a, b []string) []string {
-		return slices.DeleteFunc(slices.Clone(a), func(name string) bool { return !slices.Contains(b, name) })
+		inB := map[string]bool{}
+		for _, name := range b {
+			inB[name] = true
+		}
+		return slices.DeleteFunc(slices.Clone(a), func(name string) bool { return !inB[name] })
 	}
 	return !slices.Equal(common(v.names, other.names), common(other.names, v.names))
 }
@@ -165,27 +172,38 @@ func Changes(before, after []byte) (changed, affected []Setting, err error) {
 			}
 		}
 	}
+	return changed, fresh.affectedBy(changed, seen), nil
+}
+
+// affectedBy returns the settings that refer to a changed network, list or lookup table. It omits those in seen, and adds
+// the others to it.
+func (v *settingValues) affectedBy(changed []Setting, seen map[Setting]bool) (affected []Setting) {
+	candidates := sync.OnceValue(func() []settingValue {
+		return slices.DeleteFunc(slices.Clone(v.list), func(x settingValue) bool {
+			return seen[x.Setting] || strings.HasSuffix(x.Key, ".name") || tablePlace.MatchString(x.Place)
+		})
+	})
+	tables := map[string]bool{}
 	for _, s := range changed {
 		m := tablePlace.FindStringSubmatch(s.Place)
-		for i := 0; m != nil && i < len(fresh.list); i++ {
-			if x := &fresh.list[i]; !seen[x.Setting] && x.refersTo(m[1], m[2]) {
-				affected, seen[x.Setting] = append(affected, x.Setting), true
+		if m == nil || tables[m[0]] {
+			continue
+		}
+		tables[m[0]] = true
+		name, qualified, indexed := m[2], m[1]+"."+m[2], m[1]+"["
+		for _, x := range candidates() {
+			refers := x.text == name || strings.Contains(x.text, qualified) || strings.Contains(x.text, indexed)
+			if refers && !seen[x.Setting] {
+				affected = append(affected, x.Setting)
+				seen[x.Setting] = true
 			}
 		}
 	}
-	return changed, affected, nil
+	return affected
 }
 
 // tablePlace matches a place within a network, list or lookup table, and captures its section and name.
 var tablePlace = lazyregexp.New(`^(nets|lists|lookups)[.\[]([^.\]]+)`)
-
-// refersTo reports whether the value may refer to the named network, list or lookup table.
-func (v *settingValue) refersTo(section, name string) bool {
-	if tablePlace.MatchString(v.Place) || strings.HasSuffix(v.Key, ".name") {
-		return false
-	}
-	return v.text == name || strings.Contains(v.text, section+"."+name) || strings.Contains(v.text, section+"[")
-}
 
 // redactedAndChanged replaces hidden in a diff if only the concealed part of a value has changed.
 const redactedAndChanged = "(hidden, changed)"

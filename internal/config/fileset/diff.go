@@ -85,7 +85,11 @@ func (s *Store) diffFile(out *strings.Builder, before, after location) error {
 		return err
 	}
 	if max(before.file.Size, after.file.Size) > maxUnifiedBytes {
-		return errors.Join(listExtraLines(out, "-", "removed", oldText, freshText), listExtraLines(out, "+", "added", freshText, oldText))
+		oldPart, freshPart, err := differingParts(oldText, freshText)
+		if err != nil {
+			return err
+		}
+		return errors.Join(listExtraLines(out, "-", "removed", oldPart, freshText), listExtraLines(out, "+", "added", freshPart, oldText))
 	}
 	oldBytes, err := io.ReadAll(oldText)
 	freshBytes, also := io.ReadAll(freshText)
@@ -118,13 +122,39 @@ func isBinary(file io.ReaderAt) bool {
 	return !isUTF16(file) && bytes.IndexByte(start[:n], 0) >= 0
 }
 
+// differingParts returns two texts without most of the lines that they have in common at the start and at the end.
+func differingParts(a, b *io.SectionReader) (partA, partB *io.SectionReader, err error) {
+	const blockBytes = 16 << 10
+	blockA, blockB := make([]byte, blockBytes), make([]byte, blockBytes)
+	isCommon := func(atA, atB int64) bool {
+		_, errA := a.ReadAt(blockA, atA)
+		_, errB := b.ReadAt(blockB, atB)
+		err = errors.Join(err, errA, errB)
+		return err == nil && bytes.Equal(blockA, blockB)
+	}
+	shorter := min(a.Size(), b.Size())
+	var head, tail int64
+	for at := int64(0); at+blockBytes < shorter && isCommon(at, at); at += blockBytes {
+		if i := bytes.LastIndexByte(blockA, '\n'); i >= 0 {
+			head = at + int64(i) + 1
+		}
+	}
+	for n := int64(blockBytes); head+n < shorter && isCommon(a.Size()-n, b.Size()-n); n += blockBytes {
+		if i := bytes.IndexByte(blockA, '\n'); i >= 0 {
+			tail = n - int64(i) - 1
+		}
+	}
+	return io.NewSectionReader(a, head, a.Size()-head-tail), io.NewSectionReader(b, head, b.Size()-head-tail), err
+}
+
 // listExtraLines writes the first lines of file that other lacks, and counts the rest. Unlike a unified diff,
 // this takes linear time.
 func listExtraLines(out *strings.Builder, sign, verb string, file, other io.ReaderAt) error {
-	seed, known, extra := maphash.MakeSeed(), map[uint64]struct{}{}, 0
-	err := forEachLine(other, func(line []byte) { known[maphash.Bytes(seed, line)] = struct{}{} })
+	seed, lacking, extra := maphash.MakeSeed(), map[uint64]struct{}{}, 0
+	err := forEachLine(file, func(line []byte) { lacking[maphash.Bytes(seed, line)] = struct{}{} })
+	err = errors.Join(err, forEachLine(other, func(line []byte) { delete(lacking, maphash.Bytes(seed, line)) }))
 	err = errors.Join(err, forEachLine(file, func(line []byte) {
-		if _, ok := known[maphash.Bytes(seed, line)]; ok {
+		if _, ok := lacking[maphash.Bytes(seed, line)]; !ok {
 			return
 		}
 		if extra++; extra <= maxListedLines {

@@ -8,7 +8,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"os"
 	"slices"
 	"strconv"
@@ -40,7 +39,11 @@ func Split(keys *schema.Schema, path string, text []byte) (d *strict.Decoder, no
 	d = &strict.Decoder{ // include paths may contain variables
 		File: path, Positions: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Environment: strict.NewEnvironment(os.LookupEnv, plain),
 	}
-	root := source.Read(d, renamedLine.ReplaceAll(text, nil)).Root
+	renamed := RenamedKeys(text)
+	if renamed != nil {
+		text = renamedLine.ReplaceAll(text, nil)
+	}
+	root := source.Read(d, text).Root
 	if len(d.Errors) > 0 {
 		return nil, nil, nil, d.Errors.Sorted()
 	}
@@ -49,7 +52,7 @@ func Split(keys *schema.Schema, path string, text []byte) (d *strict.Decoder, no
 	}
 	dropMergeComments(root)
 	shared = selectKeys(keys, root, false)
-	if renamed := RenamedKeys(text); renamed != nil {
+	if renamed != nil {
 		shared = keys.ToStandard(shared, renamed)
 	}
 	return d, selectKeys(keys, root, true), shared, nil
@@ -130,6 +133,9 @@ func MarshalLegacy(keys *schema.Schema, root *yaml.Node) ([]byte, error) {
 // RenamedKeys returns the paths of the keys that were given their legacy names by
 // MarshalLegacy. Pass them to Schema.ToStandard to restore the original names.
 func RenamedKeys(text []byte) []string {
+	if !bytes.Contains(text, []byte(renamedComment)) { // the regular expression is slow
+		return nil
+	}
 	if m := renamedLine.FindSubmatch(text); m != nil {
 		return strings.Fields(string(m[1]))
 	}
@@ -144,14 +150,13 @@ func Digest(keys *schema.Schema, root *yaml.Node) string {
 // Hash returns a hash of a tree that ignores formatting and key order. It hashes legacy key names, so
 // that older versions compute the same digest.
 func Hash(keys *schema.Schema, n *yaml.Node) string {
-	h := sha256.New()
 	legacy, _ := keys.ToLegacy(n)
-	writeCanonical(h, legacy)
-	return hex.EncodeToString(h.Sum(nil))
+	sum := sha256.Sum256(appendCanonical(nil, legacy))
+	return hex.EncodeToString(sum[:])
 }
 
-// writeCanonical writes a YAML tree to h in canonical form, with mapping keys sorted.
-func writeCanonical(h hash.Hash, n *yaml.Node) {
+// appendCanonical appends a YAML tree in canonical form, with mapping keys sorted.
+func appendCanonical(to []byte, n *yaml.Node) []byte {
 	switch n.Kind {
 	case yaml.MappingNode:
 		order := make([]int, len(n.Content)/2)
@@ -159,19 +164,18 @@ func writeCanonical(h hash.Hash, n *yaml.Node) {
 			order[i] = 2 * i
 		}
 		slices.SortStableFunc(order, func(a, b int) int { return strings.Compare(n.Content[a].Value, n.Content[b].Value) })
-		_, _ = h.Write([]byte("{"))
+		to = append(to, '{')
 		for _, i := range order {
-			writeCanonical(h, n.Content[i])
-			writeCanonical(h, n.Content[i+1])
+			to = appendCanonical(to, n.Content[i])
+			to = appendCanonical(to, n.Content[i+1])
 		}
-		_, _ = h.Write([]byte("}"))
+		return append(to, '}')
 	case yaml.SequenceNode:
-		_, _ = h.Write([]byte("["))
+		to = append(to, '[')
 		for _, x := range n.Content {
-			writeCanonical(h, x)
+			to = appendCanonical(to, x)
 		}
-		_, _ = h.Write([]byte("]"))
-	default:
-		_, _ = h.Write([]byte(strconv.Quote(n.Value)))
+		return append(to, ']')
 	}
+	return strconv.AppendQuote(to, n.Value)
 }
