@@ -70,7 +70,7 @@ func raftConfig(o Options) *raft.Config {
 	c.ElectionTimeout = o.Heartbeat
 	c.LeaderLeaseTimeout = transport.LeaseOf(o.Heartbeat)
 	// CommitTimeout keeps its default. The empty appends that it causes also renew the lease between heartbeats, so
-	// with fewer of them, a shorter stall would cause an election (PROTOCOL 26).
+	// with longer gaps, a shorter stall would cause an election. The transport paces them on an idle shard (PROTOCOL 26).
 	c.MaxAppendEntries = 64
 	c.BatchApplyCh = true
 	c.ShutdownOnRemove = false
@@ -121,7 +121,7 @@ func (g *Group) open() (*replica, error) {
 	var started atomic.Pointer[raft.Raft] // requests may arrive before NewRaft returns
 	r.trans = r.newTransport(stream, &started, config.Logger)
 	log := &journal.LogStore{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
-		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
+		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache, Stored: r.trans.RecordStored,
 		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
 	r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.trans)
 	if err != nil {

@@ -108,6 +108,7 @@ type Transport struct {
 	cache   entryCache  // used as a follower
 
 	heartbeats heartbeats    // outgoing heartbeats
+	idle       idlePacer     // outgoing requests without news
 	links      linkPool      // idle outgoing connections
 	appends    chan raft.RPC // incoming appends
 	rpcs       chan raft.RPC
@@ -162,6 +163,9 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := t.awaitTurn(id, args); err != nil {
+		return err
+	}
 	if err := t.checkMaySend(args.Term); err != nil {
 		return err
 	}
@@ -180,7 +184,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return err
 	}
 	sent := time.Now()
-	if err := t.exchange(&t.links, id, target, args, resp); err != nil {
+	err := t.exchange(&t.links, id, target, args, resp)
+	t.idle.recordAppend(id, args, sent, err == nil && resp.Success)
+	if err != nil {
 		t.o.Guard.AfterAppend(id, args, nil)
 		t.windows.recordFailure(id, size, err)
 		t.delayFailure(id, args.Term)

@@ -68,6 +68,8 @@ type LogStore struct {
 	Snaps SnapshotMetadata
 	// Begin is called before entries are stored.
 	Begin func() error
+	// Stored is called with the index of the last entry after a leader has stored entries. It may be nil.
+	Stored func(lastIndex uint64)
 	// Installed is called when a snapshot was installed over a log that extended beyond it or had a different
 	// entry there. Raft then still assumes that the deleted entries exist (hashicorp/raft#697), so the
 	// follower rejects what follows the snapshot, and the leader resends the snapshot in a tight loop.
@@ -115,6 +117,9 @@ func (j *LogStore) StoreLogs(logs []*raft.Log) error {
 		return ErrLowDiskSpace
 	}
 	tail := logs[len(logs)-1]
+	if isLeader && j.Stored != nil {
+		defer j.Stored(tail.Index)
+	}
 	synced := func() { j.Mark.Raise(tail.Term, tail.Index) }
 	if isLeader && !slices.ContainsFunc(logs, needsImmediateSync) {
 		return j.Log.StoreSoon(logs, synced)
