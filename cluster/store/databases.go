@@ -12,6 +12,7 @@ import (
 
 	"quorumta/cluster/store/filesystem"
 	"quorumta/cluster/store/mark"
+	"quorumta/internal/system/compaction"
 )
 
 // Slots in the mark file "marks/files". They record the number and synced length of each MANIFEST, and the
@@ -109,6 +110,7 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 	}
 	go func() {
 		o.FileCache = pebble.NewFileCache(runtime.GOMAXPROCS(0), pebble.FileCacheSize(o.MaxOpenFiles))
+		o.Experimental.CompactionScheduler = compaction.NewScheduler()
 		db, err := pebble.Open(dir, o)
 		opened.Store(true)
 		if errors.Is(err, syscall.ENOSPC) {
