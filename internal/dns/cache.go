@@ -17,9 +17,8 @@ const (
 	maxPrefetches = 32
 	// prefetchMinHits is the number of cache hits after which an answer is refreshed before it expires.
 	prefetchMinHits = 3
-	// maxCacheBytes limits the total wire size of cached answers; memory use is a few times higher. One answer
-	// can be 64 KB, and the owner of many domains can produce many of them.
-	maxCacheBytes = 16 << 20
+	// entryOverhead is the memory that an entry and its slot in the map take, without names and records.
+	entryOverhead = 224
 )
 
 // question is an absolute name and a record type.
@@ -35,8 +34,8 @@ type answer struct {
 	err     error
 	// ttl is how long the answer may be cached.
 	ttl time.Duration
-	// octets is the wire size of the records.
-	octets int
+	// recordBytes is the memory that the records take.
+	recordBytes int
 }
 
 type entry struct {
@@ -44,6 +43,11 @@ type entry struct {
 	until time.Time
 	// used counts cache hits.
 	used int
+}
+
+// bytes estimates the memory that the entry for q takes.
+func (e *entry) bytes(q question) int {
+	return entryOverhead + len(q.name) + len(e.origin.Name) + e.recordBytes
 }
 
 // flight is a query in progress; done is closed when its answer is set. The query continues after its callers
@@ -60,8 +64,8 @@ type queryFunc func(context.Context, question) answer
 
 // cache stores answers and merges concurrent queries for the same question.
 type cache struct {
-	limit   int
-	resolve queryFunc
+	maxBytes int
+	resolve  queryFunc
 	// onPrefetch is called when a prefetch starts.
 	onPrefetch    func()
 	slots         chan struct{}
@@ -74,14 +78,15 @@ type cache struct {
 	mu         sync.Mutex // guards the fields below
 	closed     bool
 	generation int // incremented by flush
-	octets     int // total size of the entries
+	bytes      int // the memory that the entries take
 	entries    map[question]*entry
 	flights    map[question]*flight
 }
 
-// newCache returns a cache of at most limit entries that calls ask on a miss and ahead for each prefetch.
-func newCache(limit int, lookup queryFunc, isPrefetch func()) *cache {
-	c := &cache{limit: limit, resolve: lookup, onPrefetch: isPrefetch, slots: make(chan struct{}, maxFlights), prefetchSlots: make(chan struct{}, maxPrefetches)}
+// newCache returns a cache whose entries take up to maxBytes of memory. It calls lookup on a miss, and onPrefetch for
+// each prefetch.
+func newCache(maxBytes int, lookup queryFunc, onPrefetch func()) *cache {
+	c := &cache{maxBytes: maxBytes, resolve: lookup, onPrefetch: onPrefetch, slots: make(chan struct{}, maxFlights), prefetchSlots: make(chan struct{}, maxPrefetches)}
 	c.entries, c.flights = map[question]*entry{}, map[question]*flight{}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
@@ -102,7 +107,7 @@ func (c *cache) flush() {
 	defer c.mu.Unlock()
 	clear(c.entries)
 	clear(c.flights)
-	c.octets = 0
+	c.bytes = 0
 	c.generation++
 }
 
@@ -228,27 +233,33 @@ func (f *flight) wait(ctx context.Context) answer {
 	}
 }
 
-// putLocked stores an entry, evicting others to stay within the limits.
+// putLocked stores an entry, evicting others to stay within the limit. It also drops entries that have expired, so
+// that the cache is only as large as the recent mail needs.
 func (c *cache) putLocked(q question, e *entry) {
 	c.dropLocked(q)
-	for len(c.entries) > 0 && (len(c.entries) >= c.limit || c.octets+e.octets > maxCacheBytes) {
-		c.dropLocked(c.victimLocked())
+	for range 2 { // more than are added, so that the cache can shrink
+		if victim, until := c.victimLocked(); !time.Now().Before(until) {
+			c.dropLocked(victim)
+		}
+	}
+	for len(c.entries) > 0 && c.bytes+e.bytes(q) > c.maxBytes {
+		victim, _ := c.victimLocked()
+		c.dropLocked(victim)
 	}
 	c.entries[q] = e
-	c.octets += e.octets
+	c.bytes += e.bytes(q)
 }
 
 // dropLocked removes the entry for q, if there is one.
 func (c *cache) dropLocked(q question) {
 	if old, ok := c.entries[q]; ok {
-		c.octets -= old.octets
+		c.bytes -= old.bytes(q)
 		delete(c.entries, q)
 	}
 }
 
 // victimLocked picks the entry to evict: the one that expires first among a sample of 8.
-func (c *cache) victimLocked() (victim question) {
-	var until time.Time
+func (c *cache) victimLocked() (victim question, until time.Time) {
 	seen := 0
 	for candidate, old := range c.entries { // map order is random
 		if seen == 0 || old.until.Before(until) {
@@ -258,7 +269,7 @@ func (c *cache) victimLocked() (victim question) {
 			break
 		}
 	}
-	return victim
+	return victim, until
 }
 
 // isContextError reports whether err comes from a canceled or expired context rather than from DNS.

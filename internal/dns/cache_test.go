@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,6 +23,8 @@ func writeFile(t *testing.T, path, text string) {
 	}
 }
 
+const testCacheBytes = 100_000
+
 // testCache is a cache with a fake resolver that counts queries and prefetches.
 type testCache struct {
 	*cache
@@ -32,7 +36,7 @@ type testCache struct {
 
 func newTestCache(t *testing.T, a answer) *testCache {
 	h := &testCache{now: a}
-	h.cache = newCache(10, func(ctx context.Context, _ question) answer {
+	h.cache = newCache(testCacheBytes, func(ctx context.Context, _ question) answer {
 		h.queries.Add(1)
 		select {
 		case <-time.After(h.slow):
@@ -61,24 +65,66 @@ func TestCacheEntriesExpire(t *testing.T) {
 func TestCacheIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newTestCache(t, answer{ttl: time.Minute})
-		for i := range 100 {
+		for i := range 1000 {
 			h.get(t.Context(), question{fmt.Sprint(i), dns.TypeA})
 		}
-		if h.size() != 10 {
-			t.Errorf("%d entries, want 10", h.size())
+		if most := testCacheBytes / entryOverhead; h.size() > most || h.size() < most*9/10 {
+			t.Errorf("%d negative answers are cached, want almost %d", h.size(), most)
 		}
-		h.now.octets = maxCacheBytes / 4
-		for i := range 5 {
+		h.now.recordBytes = testCacheBytes / 5
+		for i := range 50 {
 			h.get(t.Context(), question{fmt.Sprint("big", i), dns.TypeA})
 		}
-		if h.octets > maxCacheBytes || h.size() < 4 {
-			t.Errorf("cache has %d entries of %d bytes, want at least 4 within maxCacheBytes", h.size(), h.octets)
+		if h.bytes > testCacheBytes || h.size() < 4 {
+			t.Errorf("cache has %d entries of %d bytes, want at least 4 within the limit", h.size(), h.bytes)
 		}
 		h.flush()
-		if h.octets != 0 {
-			t.Errorf("cache size after flush = %d bytes, want 0", h.octets)
+		if h.bytes != 0 {
+			t.Errorf("cache size after flush = %d bytes, want 0", h.bytes)
 		}
 	})
+}
+
+func TestExpiredEntriesAreDroppedBeforeTheCacheIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newTestCache(t, answer{ttl: time.Minute})
+		for i := range 400 {
+			h.get(t.Context(), question{fmt.Sprint(i), dns.TypeA})
+			if i >= 100 {
+				time.Sleep(time.Minute)
+			}
+		}
+		if h.size() != 1 {
+			t.Errorf("%d entries, want only the last", h.size())
+		}
+	})
+}
+
+// Each domain has the answers that routing asks for: MX, A, no AAAA, and no MTA-STS record.
+func TestCacheHoldsTensOfThousandsOfDomainsWithinItsLimit(t *testing.T) {
+	const domains = 40_000
+	heap := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	before := heap()
+	c := newCache(maxCacheBytes, nil, nil)
+	put := func(name string, qtype uint16, records ...dns.RR) {
+		a := answer{records: records, recordBytes: recordBytes(records), origin: Origin{Name: strings.Clone(name)}}
+		c.putLocked(question{name, qtype}, &entry{answer: a, until: time.Now().Add(time.Hour)})
+	}
+	for i := range domains {
+		domain := fmt.Sprintf("customer%d.example.", i)
+		put(domain, dns.TypeMX, &dns.MX{Hdr: dns.RR_Header{Name: strings.Clone(domain)}, Mx: "mx." + domain})
+		put("mx."+domain, dns.TypeA, &dns.A{Hdr: dns.RR_Header{Name: "mx." + domain}, A: []byte{192, 0, 2, 1}})
+		put("mx."+domain, dns.TypeAAAA)
+		put("_mta-sts."+domain, dns.TypeTXT)
+	}
+	if used := heap() - before; c.size() != 4*domains || used > c.bytes*11/10 {
+		t.Errorf("%d entries take %d bytes and count as %d, want %d entries that count in full", c.size(), used, c.bytes, 4*domains)
+	}
 }
 
 // Concurrent lookups share one query, which continues when the first caller gives up.

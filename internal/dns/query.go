@@ -54,7 +54,7 @@ func (r *Resolver) query(ctx context.Context, q question) answer {
 		}
 		if len(found.records) > 0 || found.err != nil {
 			return answer{
-				records: found.records, err: found.err, ttl: max(keep, minTTL), octets: wireSize(found.records),
+				records: found.records, err: found.err, ttl: max(keep, minTTL), recordBytes: recordBytes(found.records),
 				origin: Origin{Name: Canonical(found.end), Secure: secure},
 			}
 		}
@@ -63,12 +63,17 @@ func (r *Resolver) query(ctx context.Context, q question) answer {
 	return answer{err: fmt.Errorf("%w: the CNAME chain has more than %d records", ErrTemporary, maxAliases), ttl: failureTTL}
 }
 
-// wireSize returns the total size of the records in wire format.
-func wireSize(records []dns.RR) (octets int) {
+// recordBytes estimates the memory that records take. One answer can be 64 KB on the wire, and the owner of many
+// domains can produce many of them.
+func recordBytes(records []dns.RR) (bytes int) {
+	const recordOverhead, stringOverhead = 96, 16
 	for _, record := range records {
-		octets += dns.Len(record)
+		bytes += recordOverhead + dns.Len(record)
+		if txt, ok := record.(*dns.TXT); ok {
+			bytes += stringOverhead * cap(txt.Txt)
+		}
 	}
-	return octets
+	return bytes
 }
 
 // step is the response of one local zone or server. It holds the records at the end of a CNAME chain, or a

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/internal/system/pressure"
 )
 
 // Options are the settings of a Resolver.
@@ -66,16 +68,25 @@ type Resolver struct {
 	metrics metrics
 }
 
-// New returns a Resolver whose two caches each hold up to size answers (10,000 if size is 0). A nil meter
-// selects the global provider. The caller must call Close.
+const (
+	// The main cache takes up to maxCacheBytes, which is enough for about 40,000 recipient domains, and at most
+	// 1/cacheMemoryDivisor of the memory limit.
+	maxCacheBytes      = 64 << 20
+	cacheMemoryDivisor = 12
+	// clientCacheDivisor is how much smaller the cache for the names from clients is.
+	clientCacheDivisor = 4
+)
+
+// New returns a Resolver whose main cache takes up to size bytes of memory; 0 selects a size that suits the memory
+// limit. A nil meter selects the global provider. The caller must call Close.
 func New(s *Settings, size int, meter metric.Meter) (*Resolver, error) {
 	if size <= 0 {
-		size = 10_000
+		size = int(min(maxCacheBytes, pressure.Limit()/cacheMemoryDivisor))
 	}
 	r := &Resolver{}
 	r.settings.Store(s)
 	r.cache = newCache(size, r.query, func() { r.metrics.prefetches.Add(r.cache.ctx, 1) })
-	r.clients = newCache(size, r.query, func() {})
+	r.clients = newCache(size/clientCacheDivisor, r.query, func() {})
 	r.clients.slots = make(chan struct{}, maxClientQueries)
 	var err error
 	r.metrics, err = newMetrics(meter, r.cache.size)
