@@ -9,6 +9,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
 	"quorumta/cluster/peers"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/encryption"
 )
 
@@ -85,7 +86,7 @@ type replicaKeys struct {
 // watchKeyUse keeps the result of recentKeyUse up to date until ctx is done.
 func (n *Node) watchKeyUse(ctx context.Context) {
 	w := keyWatch{node: n, lastActive: map[encryption.KeyID]time.Time{}}
-	tick := time.NewTicker(keyUseInterval)
+	tick := ctxtime.NewTicker(keyUseInterval)
 	defer tick.Stop()
 	for {
 		changed := n.MapChanged()

@@ -17,6 +17,7 @@ import (
 	"quorumta/cluster/peers"
 	"quorumta/cluster/replicas"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/rpc"
 )
@@ -204,7 +205,7 @@ func (n *Node) followMapLoop(ctx context.Context) {
 	defer k.announcer.Wait()
 	defer k.leaving.running.Wait()
 	n.clusterMap.Offer(n.controlMap())
-	tick := time.NewTicker(followInterval)
+	tick := ctxtime.NewTicker(followInterval)
 	defer tick.Stop()
 	for {
 		c := n.clusterMap.Current()

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/survey"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/errmark"
 )
 
@@ -120,7 +120,7 @@ func (n *Node) watchZones(ctx context.Context) {
 		n.o.Log.Warn("failed to register a metric", "err", err)
 	}
 	oneZone := map[ShardID]bool{}
-	tick := time.NewTicker(followInterval)
+	tick := ctxtime.NewTicker(followInterval)
 	defer tick.Stop()
 	for {
 		count := 0

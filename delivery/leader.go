@@ -13,6 +13,7 @@ import (
 	"quorumta/delivery/thaw"
 	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -129,7 +130,7 @@ func (d *Deliverer) thawMessage(id mail.MessageID) {
 // awaitMayDeliver waits until MayDeliver has returned allowed continuously for the duration unbroken, or ctx is
 // canceled.
 func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Leader, allowed bool, unbroken time.Duration) {
-	tick := time.NewTicker(leasePollInterval)
+	tick := ctxtime.NewTicker(leasePollInterval)
 	defer tick.Stop()
 	since := d.o.Now()
 	for {
@@ -164,7 +165,7 @@ func (d *Deliverer) maxWait() time.Duration {
 // again, diverts jobs to other upstreams, refills destination queues, defers jobs that have waited too long, and
 // reroutes messages whose alarm has fired.
 func (d *Deliverer) dispatch(ctx context.Context) {
-	tick := time.NewTicker(250 * time.Millisecond)
+	tick := ctxtime.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {

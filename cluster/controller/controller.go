@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/errmark"
 )
@@ -80,7 +81,7 @@ func New(o Options) *Controller {
 // Run periodically commits the changes that control.Next calls for while this node leads the control group,
 // until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
-	tick := time.NewTicker(interval)
+	tick := ctxtime.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		if _, ok := c.o.Group.Term(); ok {

@@ -54,7 +54,7 @@ func (r *replica) compareLoop(ctx context.Context) {
 				r.helpers.Go(func() { _ = r.compareWith(ctx, s.ID, false) }) // a peer that is down compares when it opens
 			}
 		}
-		if !ctxtime.Sleep(ctx, compareInterval) {
+		if !ctxtime.Sleep(ctx, ctxtime.UntilTick(compareInterval)) {
 			return
 		}
 	}

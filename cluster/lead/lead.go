@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorumta/cluster/peers"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 )
 
@@ -105,7 +106,7 @@ func New(o Options) *Mover {
 
 // Run rebalances the leadership of the shards that this node leads, until ctx is done.
 func (m *Mover) Run(ctx context.Context) {
-	tick := time.NewTicker(interval)
+	tick := ctxtime.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		for _, g := range m.o.Groups.All() {

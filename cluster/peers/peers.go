@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -78,7 +80,7 @@ func (p *Peers) Names() []string {
 func (p *Peers) Run(ctx context.Context) {
 	var queries sync.WaitGroup
 	defer queries.Wait()
-	tick := time.NewTicker(interval)
+	tick := ctxtime.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		for _, name := range p.Names() {

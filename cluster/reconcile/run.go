@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -31,7 +33,7 @@ func Run(ctx context.Context, o Options) {
 	defer changing.Wait()
 	var mu sync.Mutex
 	busy := map[uint16]bool{}
-	tick := time.NewTicker(interval)
+	tick := ctxtime.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		for _, group := range o.Groups() {

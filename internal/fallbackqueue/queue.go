@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/semaphore"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/errmark"
 	"quorumta/queue"
@@ -150,9 +151,9 @@ func Open(o Options) (*Queue, error) {
 func (q *Queue) Run(ctx context.Context) error {
 	var serving sync.WaitGroup
 	defer serving.Wait()
-	tick := time.NewTicker(pollInterval)
+	tick := ctxtime.NewTicker(pollInterval)
 	defer tick.Stop()
-	storageTick := time.NewTicker(storageInterval)
+	storageTick := ctxtime.NewTicker(storageInterval)
 	defer storageTick.Stop()
 	for {
 		select {

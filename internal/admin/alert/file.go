@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mailflow"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/ctxtime"
 )
 
 // File is the name of Options.File in a node's data directory.
@@ -58,7 +59,7 @@ func (w *Watcher) restore() {
 
 // keepSaved writes the file after changes, and for the last time when ctx is done.
 func (w *Watcher) keepSaved(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
+	tick := ctxtime.NewTicker(time.Second)
 	defer tick.Stop()
 	var open openSince
 	var version cursors

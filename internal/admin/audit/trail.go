@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/call"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"
@@ -169,7 +170,7 @@ func (t *Trail) Run(ctx context.Context) error {
 			t.maintain(ctx)
 		}
 	})
-	tick := time.NewTicker(sendInterval)
+	tick := ctxtime.NewTicker(sendInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		round, cancel := context.WithTimeout(ctx, sendTimeout)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/call"
 )
 
@@ -183,7 +184,7 @@ func (l *Log) flushFloods(reset bool) {
 func (l *Log) Run(ctx context.Context) error {
 	err := l.files.load()
 	defer l.files.close()
-	tick := time.NewTicker(writeEvery)
+	tick := ctxtime.NewTicker(writeEvery)
 	defer tick.Stop()
 	var warned time.Time
 	for round := 1; ctx.Err() == nil; round++ {

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"quorumta/internal/sendmail/submit"
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -97,7 +98,7 @@ func (f *Forwarder) Run(ctx context.Context) {
 	accounts := map[uint32]*accountState{}
 	var offering sync.WaitGroup
 	defer offering.Wait()
-	tick := time.NewTicker(pollInterval)
+	tick := ctxtime.NewTicker(pollInterval)
 	defer tick.Stop()
 	var cleanedAt time.Time
 	for {

@@ -3,6 +3,8 @@ package notify
 import (
 	"context"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // sendHeartbeats requests the heartbeat URL while the node can accept mail, until ctx ends. Every node does so by
@@ -12,7 +14,7 @@ func (n *Notifier) sendHeartbeats(ctx context.Context) {
 		last    time.Time
 		failing bool
 	)
-	tick := time.NewTicker(time.Second)
+	tick := ctxtime.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 )
 
@@ -133,7 +134,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			k.o.Log.Debug("failed to update the cluster's retention limits; retrying", "error", err)
 		}
 		select {
-		case <-time.After(updateInterval):
+		case <-time.After(ctxtime.UntilTick(updateInterval)):
 		case <-ctx.Done():
 			return nil
 		}

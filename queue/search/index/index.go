@@ -14,6 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"quorumta/internal/system/compaction"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
 )
@@ -255,8 +257,12 @@ func (x *Index) follow(ctx context.Context) error {
 		if !x.hasFree(minFreeToKeep) {
 			return errors.New("the disk is nearly full, and the remaining space is reserved for mail")
 		}
+		pause := done.pause(time.Since(start))
+		if !done.more {
+			pause = ctxtime.UntilTick(pause)
+		}
 		select {
-		case <-time.After(done.pause(time.Since(start))):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return nil
 		}
@@ -273,12 +279,14 @@ func (x *Index) open() error {
 	x.brokenMu.Unlock()
 	cache := pebble.NewCache(cacheBytes)
 	defer cache.Unref()
-	db, err := pebble.Open(x.o.Dir, &pebble.Options{
+	o := &pebble.Options{
 		FS: disk{x.o.FS, x.fail}, Cache: cache, MemTableSize: memtableBytes, DisableWAL: true, FormatMajorVersion: pebble.FormatNewest,
 		Logger: logger{x}, MaxOpenFiles: 200,
 		L0CompactionThreshold: l0Threshold, L0StopWritesThreshold: 4 * l0Threshold, BytesPerSync: bytesPerSync,
 		EventListener: &pebble.EventListener{BackgroundError: x.fail},
-	})
+	}
+	o.Experimental.CompactionScheduler = compaction.NewScheduler()
+	db, err := pebble.Open(x.o.Dir, o)
 	if err != nil {
 		return fmt.Errorf("cannot open the search index: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/encryption"
 )
 
@@ -76,9 +77,9 @@ func (l *Loader) Reload(ctx context.Context, s Source) error {
 
 // Run repeats a failed load, and keeps the result of MemoryOnly current, until ctx ends.
 func (l *Loader) Run(ctx context.Context) error {
-	retry := time.NewTicker(retryInterval)
+	retry := ctxtime.NewTicker(retryInterval)
 	defer retry.Stop()
-	verify := time.NewTicker(verifyInterval)
+	verify := ctxtime.NewTicker(verifyInterval)
 	defer verify.Stop()
 	for {
 		select {
