@@ -10,6 +10,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -20,6 +21,10 @@ const (
 	checkDelay    = 5 * time.Second
 	retryInterval = 30 * time.Second
 	checkInterval = 5 * time.Minute
+	// The check of a large configuration takes seconds. These two intervals then grow to a multiple of its duration.
+	retryPauseFactor = 50
+	checkPauseFactor = 500
+	maxCheckInterval = time.Hour
 )
 
 // Status says which edits are not in effect, and whether the node could start again.
@@ -33,6 +38,7 @@ type Status struct {
 // startCheck is the result of selecting a configuration as a starting node would. It is never modified.
 type startCheck struct {
 	at       time.Time
+	duration time.Duration
 	rejected []Rejection
 	err      error
 	// stamps holds the files that the result depends on, by path. It is nil once the result has expired.
@@ -58,8 +64,11 @@ func (c *startCheck) isDue() bool {
 		return true
 	}
 	age := time.Since(c.at)
-	hasProblem := c.err != nil || len(c.rejected) > 0
-	return age >= checkInterval || (hasProblem && age >= retryInterval) || (age >= checkDelay && !c.isCurrent())
+	interval := max(checkInterval, checkPauseFactor*c.duration)
+	if c.err != nil || len(c.rejected) > 0 {
+		interval = max(retryInterval, retryPauseFactor*c.duration)
+	}
+	return age >= min(interval, maxCheckInterval) || (age >= checkDelay && !c.isCurrent())
 }
 
 // Status returns the latest results without waiting. If they are out of date, it makes Watch renew them.
@@ -124,7 +133,7 @@ func (g *Gate) Admit(path string) error {
 // Watch validates changed files and runs the start check until ctx ends. It calls refresh, which must call Reload with
 // Polled, when the node has to switch between a file and its copy. It must follow Started.
 func (g *Gate) Watch(ctx context.Context, refresh func(context.Context) error) {
-	tick := time.NewTicker(pollInterval)
+	tick := ctxtime.NewTicker(pollInterval)
 	defer tick.Stop()
 	var failedAt time.Time
 	for {
@@ -218,6 +227,7 @@ func (g *Gate) checkLocked() {
 		err = g.lateFailure(s.File)
 	}
 	c.err = err
+	c.duration = time.Since(c.at)
 	if s.review != nil {
 		c.rejected = s.review.rejected
 	}
