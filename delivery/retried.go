@@ -107,7 +107,7 @@ func (d *Deliverer) RetryPastCutoff() {
 // retryLocally carries out an operator's retry on this node.
 func (d *Deliverer) retryLocally(hosts map[string]bool) {
 	names := maps.Clone(hosts)
-	for _, s := range d.sites.All() {
+	for _, s := range d.sites.Matching(hosts) {
 		if hosts[strings.ToLower(s.Key())] {
 			addHostNames(names, s)
 		}

@@ -1,7 +1,6 @@
 package failures
 
 import (
-	"maps"
 	"time"
 )
 
@@ -64,5 +63,5 @@ func (t *Table) purge() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
-	maps.DeleteFunc(t.entries, func(_ Key, e Entry) bool { return now.Sub(e.Last) >= t.expiry })
+	t.deleteLocked(func(e Entry) bool { return now.Sub(e.Last) >= t.expiry })
 }

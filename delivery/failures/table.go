@@ -88,6 +88,8 @@ type Table struct {
 	mu      sync.Mutex
 	clock   clock
 	entries map[Key]Entry
+	// byHost lists the keys of each host name in entries.
+	byHost map[string][]Key
 	// dirty holds the keys awaiting broadcast, and wake signals Run that there are some.
 	dirty     map[Key]bool
 	wake      chan struct{}
@@ -104,7 +106,7 @@ func New(o Options) *Table {
 		o.Now = time.Now
 	}
 	return &Table{
-		o: o, entries: map[Key]Entry{}, dirty: map[Key]bool{}, wake: make(chan struct{}, 1),
+		o: o, entries: map[Key]Entry{}, byHost: map[string][]Key{}, dirty: map[Key]bool{}, wake: make(chan struct{}, 1),
 		clock: clock{origin: time.Now()}, expiry: 7 * 24 * time.Hour, onRecover: func([]Key) {}, onRetry: func(map[string]bool) {},
 	}
 }
@@ -155,14 +157,15 @@ func (t *Table) Retry(hosts map[string]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
-	for key := range t.entries {
-		e, failing := t.getLocked(key, now)
-		if name, ok := key.HostName(); ok && failing && hosts[name] {
-			e.Next = now
-			e.Last = now
-			e.Past = false
-			e.Retry = true
-			t.setLocked(e, true)
+	for name := range hosts {
+		for _, key := range t.byHost[name] {
+			if e, failing := t.getLocked(key, now); failing {
+				e.Next = now
+				e.Last = now
+				e.Past = false
+				e.Retry = true
+				t.setLocked(e, true)
+			}
 		}
 	}
 }
@@ -369,8 +372,11 @@ func (t *Table) Len() int {
 
 // setLocked stores e, evicting entries if the table is full, and optionally queues it for broadcast.
 func (t *Table) setLocked(e Entry, broadcast bool) {
-	if _, known := t.entries[e.Key]; !known && len(t.entries) >= maxEntries {
-		t.evictLocked()
+	if _, known := t.entries[e.Key]; !known {
+		if len(t.entries) >= maxEntries {
+			t.evictLocked()
+		}
+		t.indexLocked(e.Key)
 	}
 	t.entries[e.Key] = e
 	if !broadcast {
@@ -383,11 +389,31 @@ func (t *Table) setLocked(e Entry, broadcast bool) {
 	}
 }
 
+// indexLocked adds the key of a new entry to byHost.
+func (t *Table) indexLocked(key Key) {
+	if name, ok := key.HostName(); ok {
+		t.byHost[name] = append(t.byHost[name], key)
+	}
+}
+
+// deleteLocked deletes the entries that match.
+func (t *Table) deleteLocked(matches func(Entry) bool) {
+	before := len(t.entries)
+	maps.DeleteFunc(t.entries, func(_ Key, e Entry) bool { return matches(e) })
+	if len(t.entries) == before {
+		return
+	}
+	t.byHost = map[string][]Key{}
+	for key := range t.entries {
+		t.indexLocked(key)
+	}
+}
+
 // evictLocked deletes expired entries and old tombstones. If the table is still three quarters full, it also
 // deletes the older half.
 func (t *Table) evictLocked() {
 	now := t.nowLocked()
-	maps.DeleteFunc(t.entries, func(_ Key, e Entry) bool {
+	t.deleteLocked(func(e Entry) bool {
 		return now.Sub(e.Last) >= t.expiry || (e.Gone && now.Sub(e.Last) >= tombstoneTTL)
 	})
 	if len(t.entries) < maxEntries*3/4 {
@@ -399,5 +425,5 @@ func (t *Table) evictLocked() {
 	}
 	slices.SortFunc(times, time.Time.Compare)
 	middle := times[len(times)/2]
-	maps.DeleteFunc(t.entries, func(_ Key, e Entry) bool { return !e.Last.After(middle) })
+	t.deleteLocked(func(e Entry) bool { return !e.Last.After(middle) })
 }

@@ -34,6 +34,7 @@ func (s *Set) evictLocked(wanted string) {
 		}
 		x.causes.Clear()
 		delete(s.sites, key)
+		s.byName.remove(x)
 		s.backoffs.CompareAndDelete(AddressKey(key), x)
 	}
 	s.evictLimitersLocked(now)

@@ -25,10 +25,7 @@ func (s *Site) HasConfiguredHosts() bool {
 // Wake ends the backoff no later than at for all destinations that have one of the lowercase host names. It is
 // called when a host is known to work again.
 func (s *Set) Wake(hosts map[string]bool, at time.Time) {
-	if len(hosts) == 0 {
-		return
-	}
-	for _, one := range s.All() {
+	for _, one := range s.Matching(hosts) {
 		one.wake(hosts, at)
 	}
 }

@@ -130,6 +130,7 @@ type Set struct {
 	rules      atomic.Pointer[rules]
 	mu         sync.Mutex
 	sites      map[string]*Site
+	byName     nameIndex
 	// evictAt is the number of destinations at which the next eviction runs, and evictedAt the time of the last.
 	evictAt   int
 	evictedAt time.Time
@@ -155,7 +156,7 @@ func newWithProfiles(o Options, known *providers.Table) *Set {
 	o = o.withDefaults()
 	s := &Set{
 		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions), systemRoots: new(textfile.SystemRoots),
-		sites: map[string]*Site{}, limiters: map[string]*limiter{}, startedAt: o.Now(), breakerOpened: make(chan struct{}, 1),
+		sites: map[string]*Site{}, byName: nameIndex{}, limiters: map[string]*limiter{}, startedAt: o.Now(), breakerOpened: make(chan struct{}, 1),
 	}
 	s.delegations = &delegation.Table{Now: o.Now, Log: slog.Default(), At: s.causesAt, All: s.allCauses}
 	s.watch = s.signalBreakerOpened
@@ -206,6 +207,7 @@ func (s *Set) SiteFrom(t route.Target, origin Origin) *Site {
 	found := s.findLocked(t.Key)
 	found.routed = true
 	found.update(t, origin)
+	s.byName.update(found, t.Hosts)
 	return found
 }
 
@@ -245,6 +247,8 @@ type Site struct {
 
 	// routed is set once mail has been routed here. Until then only the record is in use. Set.mu guards it.
 	routed bool
+	// indexedNames holds its names in Set.byName. Set.mu guards it.
+	indexedNames []string
 
 	mu sync.Mutex
 	record

@@ -82,6 +82,9 @@ func (l *List) UntilNextCheck(now time.Time) time.Duration {
 		if !x.busy && x.resolvedAt.IsZero() {
 			pause = min(pause, max(0, x.next.Sub(now)))
 		}
+		if pause == 0 { // thousands may be due
+			return 0
+		}
 	}
 	for _, t := range l.tasks {
 		if !t.busy {
