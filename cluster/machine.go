@@ -103,3 +103,10 @@ var remoteErrors = map[string]error{
 	"restricted":      ErrRestricted,
 	"deadline":        context.DeadlineExceeded,
 }
+
+// AppliedView is a View of a shard's state after one entry of its log.
+type AppliedView interface {
+	View
+	// Applied returns the index and term of that entry.
+	Applied() (index, term uint64)
+}

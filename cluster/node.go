@@ -365,7 +365,7 @@ func (n *Node) Barrier(ctx context.Context, shard ShardID) error {
 
 // View returns a consistent snapshot of this node's replica, and a function that closes it. Close it soon,
 // because it pins memory and files.
-func (n *Node) View(shard ShardID) (View, func(), error) {
+func (n *Node) View(shard ShardID) (AppliedView, func(), error) {
 	g, err := localOf(n).statefulReplica(shard)
 	if err != nil {
 		return nil, nil, err

@@ -13,7 +13,6 @@ import (
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue"
-	"quorumta/queue/state"
 )
 
 const (
@@ -154,16 +153,6 @@ func (p *preparation) reportExpansions(list []sorting.RoutedRecipient) {
 	if len(list) > 0 {
 		p.session.Request(step)
 	}
-}
-
-// findDelegated returns a queued message of a shard whose leader this node has recently helped, or nil.
-func (d *Deliverer) findDelegated(id mail.MessageID) *state.Message {
-	replica := d.helpedReplica(id)
-	if replica == nil {
-		return nil
-	}
-	m, _ := replica.Message(id)
-	return m
 }
 
 // helpedReplica returns this node's replica of the message's shard if it has recently helped the leader, or else nil.

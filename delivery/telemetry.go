@@ -18,25 +18,35 @@ func (d *Deliverer) currentLoad() meters.Load {
 
 // Stale reports whether a destination's last failure is irrelevant to the mail that this node delivers. That
 // includes a failure for which this node is to blame, because another one delivers there.
-func (d *Deliverer) Stale(s *site.Site) bool {
-	return s.Stale(func(id mail.MessageID) *state.Message {
-		q, m := d.findMessage(id)
-		if q == nil {
-			return d.findDelegated(id)
-		}
-		return m
-	})
+func (d *Deliverer) Stale(s *site.Site) bool { return s.Stale(d.findRecipient) }
+
+// findRecipient implements site.FindRecipient for the shards that this node leads or helps. It loads no message.
+func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *state.Recipient {
+	q := d.leaderOf(id)
+	if q == nil {
+		q = d.helpedReplica(id)
+	}
+	if q == nil {
+		return nil
+	}
+	p, ok := q.Progress(id, n)
+	if !ok {
+		return nil
+	}
+	return &p.Recipient
 }
 
-// failingSites returns the failing destinations for the metrics, except for stale ones.
+// failingSites returns the worst failing destinations for the metrics, except for stale ones.
 func (d *Deliverer) failingSites() []meters.Failing {
 	var list []meters.Failing
+	byKey := map[string]*site.Site{}
 	waiting := d.window.Waiting()
 	now := d.o.Now()
 	for _, s := range d.sites.All() {
-		if since, ok := s.FailingSince(); ok && !d.Stale(s) {
+		if since, ok := s.FailingSince(); ok {
+			byKey[s.Key()] = s
 			list = append(list, meters.Failing{Site: s.Key(), Named: s.HasConfiguredHosts(), Since: now.Sub(since), Waiting: waiting[s.Key()]})
 		}
 	}
-	return list
+	return meters.WorstFailing(list, func(key string) bool { return d.Stale(byKey[key]) })
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"quorumta/delivery/site"
 	"quorumta/internal/admin/alert"
+	"quorumta/internal/config"
 	"quorumta/internal/mailflow"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
@@ -23,6 +25,8 @@ const (
 	maxOldEnvelopes      = 10_000
 	maxWarningLookups    = 50
 	warningLookupTimeout = 10 * time.Second
+	// maxOldMailScanAge is how long the scan of an unchanged queue is reused.
+	maxOldMailScanAge = time.Hour
 )
 
 // oldMailScanner finds the mail that has been queued for alert.OldMailAge. It is not safe for concurrent use.
@@ -30,6 +34,8 @@ type oldMailScanner struct {
 	node *node
 	// warnings has an entry for each envelope of the last scan whose delay warning has been looked up.
 	warnings map[oldEnvelope]warningLookup
+	// last is the last scan, or nil.
+	last *oldMailScan
 }
 
 // oldEnvelope holds a folded sender and recipient.
@@ -56,6 +62,22 @@ type oldMailScan struct {
 	seen         map[alert.OldMail]bool
 	applications map[string]bool
 	everyday     map[oldEnvelope]*everydayDeferral
+
+	// The result is valid for one configuration and one state of each shard that has been read. At expires, another
+	// message or recipient becomes old.
+	config   *config.File
+	led      []uint16
+	versions map[uint16]state.Version
+	expires  time.Time
+}
+
+// isOld reports whether alert.OldMailAge has passed between since and now. If not, the scan expires when it has.
+func (s *oldMailScan) isOld(since, now time.Time) bool {
+	at := since.Add(alert.OldMailAge)
+	if now.Before(at) && at.Before(s.expires) {
+		s.expires = at
+	}
+	return !now.Before(at)
 }
 
 // newOldMailScanner returns an implementation of alert.Options.OldMail.
@@ -64,19 +86,50 @@ func (n *node) newOldMailScanner() func(context.Context) []alert.OldMail {
 	return s.list
 }
 
-// list returns the old mail of the shards that the node leads. It reads the other shards too, because the messages of
-// one device may be spread over them.
+// list returns the old mail of the shards that the node leads. It reads the queue only if the result may have changed.
 func (s *oldMailScanner) list(ctx context.Context) []alert.OldMail {
 	n := s.node
-	scan := &oldMailScan{seen: map[alert.OldMail]bool{}, applications: map[string]bool{}, everyday: map[oldEnvelope]*everydayDeferral{}}
-	var followed []uint16
+	var led, followed []uint16
 	for _, shard := range n.queue.Hosted() {
-		if n.cluster.Leader(shard) != n.file.Node {
+		if n.cluster.Leader(shard) == n.file.Node {
+			led = append(led, shard)
+		} else {
 			followed = append(followed, shard)
-			continue
 		}
-		n.eachOldRecipient(ctx, shard, func(m *state.Message, r *state.Recipient) {
-			stuck := n.isStuck(m, r)
+	}
+	if !s.isCurrent(led) {
+		s.last = n.scanOldMail(ctx, led, followed)
+	}
+	s.addUnwarned(ctx, s.last)
+	return slices.Clone(s.last.found)
+}
+
+// isCurrent reports whether another scan would have the result of the last.
+func (s *oldMailScanner) isCurrent(led []uint16) bool {
+	n, last := s.node, s.last
+	if last == nil || last.config != n.running.Load() || !slices.Equal(last.led, led) || !n.queue.Time().Before(last.expires) {
+		return false
+	}
+	for shard, scanned := range last.versions {
+		same := false
+		_ = n.queue.View(shard, func(r state.Reader) { same = state.VersionOf(r).IsSame(scanned) })
+		if !same {
+			return false
+		}
+	}
+	return true
+}
+
+// scanOldMail finds the old mail of the led shards. It may read the followed ones too, because the messages of one
+// device may be spread over them.
+func (n *node) scanOldMail(ctx context.Context, led, followed []uint16) *oldMailScan {
+	scan := &oldMailScan{
+		seen: map[alert.OldMail]bool{}, applications: map[string]bool{}, everyday: map[oldEnvelope]*everydayDeferral{},
+		config: n.running.Load(), led: led, versions: map[uint16]state.Version{}, expires: n.queue.Time().Add(maxOldMailScanAge),
+	}
+	for _, shard := range led {
+		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
+			stuck := n.isStuck(scan, m, r)
 			if stuck && isLeftToSender(m, r) {
 				scan.addEveryday(m, r)
 				stuck = false
@@ -93,14 +146,13 @@ func (s *oldMailScanner) list(ctx context.Context) []alert.OldMail {
 		if len(scan.everyday) == 0 {
 			break
 		}
-		n.eachOldRecipient(ctx, shard, func(m *state.Message, r *state.Recipient) {
-			if d := scan.everyday[oldEnvelopeOf(m, r)]; d != nil && n.isStuck(m, r) {
+		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
+			if d := scan.everyday[oldEnvelopeOf(m, r)]; d != nil && n.isStuck(scan, m, r) {
 				d.repeated = true
 			}
 		})
 	}
-	s.addUnwarned(ctx, scan)
-	return scan.found
+	return scan
 }
 
 // addUnwarned adds the mail that keeps being deferred for one recipient, and whose delay warning has failed.
@@ -161,15 +213,17 @@ func describeOldMail(m *state.Message, r *state.Recipient) alert.OldMail {
 }
 
 // eachOldRecipient calls f for the queued recipients of a shard's messages that are older than alert.OldMailAge.
-func (n *node) eachOldRecipient(ctx context.Context, shard uint16, f func(*state.Message, *state.Recipient)) {
+func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard uint16, f func(*state.Message, *state.Recipient)) {
+	scan.versions[shard] = state.Version{}
 	_ = n.queue.View(shard, func(r state.Reader) { // a replica that has just closed has a new leader
+		scan.versions[shard] = state.VersionOf(r)
 		state.EachQueued(r, "", func(id mail.MessageID) bool {
+			if _, at, ok := state.Acceptance(r, id); ok && !scan.isOld(at, n.queue.Time()) {
+				return false // IDs sort by time
+			}
 			m, ok := state.Load(r, id)
 			if !ok {
 				return true
-			}
-			if n.queue.Time().Sub(m.At) < alert.OldMailAge {
-				return false // IDs sort by time
 			}
 			for i := range m.Recipients {
 				if m.Recipients[i].Phase.IsQueued() {
@@ -182,14 +236,14 @@ func (n *node) eachOldRecipient(ctx context.Context, shard uint16, f func(*state
 }
 
 // isStuck reports whether a recipient of one of our clients has been deferred for alert.OldMailAge.
-func (n *node) isStuck(m *state.Message, r *state.Recipient) bool {
+func (n *node) isStuck(scan *oldMailScan, m *state.Message, r *state.Recipient) bool {
 	switch {
 	case m.Held || m.Suspended || r.Phase == state.Held || r.Error == event.ErrorNone:
 		return false
 	case m.Accepted.Originator() == mail.RelayApplication() || !n.queue.IsOwnMail(&m.Accepted):
 		return false
 	}
-	return n.queue.Time().Sub(r.FirstFailed) >= alert.OldMailAge
+	return scan.isOld(r.FirstFailed, n.queue.Time())
 }
 
 // isLeftToSender reports whether a recipient has a wrong address or a full mailbox, and its sender is due a bounce.

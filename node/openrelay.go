@@ -43,29 +43,40 @@ func findExposures(f *config.File, clients *decide.Clients) (all []exposure) {
 	return all
 }
 
-// exposureLifetime limits the age of a cached result, because tables that are directories have no version.
-const exposureLifetime = 5 * time.Minute
+// tableWalkInterval is how often the tables that consist of many files are examined for changes.
+const tableWalkInterval = 5 * time.Minute
 
-// exposureCache holds the result of findExposures, which takes long for many rules. It is safe for concurrent use.
-type exposureCache struct {
-	mu      sync.Mutex // guards the rest
+// exposureInputs identifies everything that findExposures depends on.
+type exposureInputs struct {
 	file    *config.File
 	clients *decide.Clients
 	tables  []rules.TableVersion
-	expires time.Time
-	found   []exposure
+	// otherTables is the result of rules.OtherTablesVersion.
+	otherTables uint64
 }
 
-// get returns the result of findExposures, and computes it only if the rules or the tables have changed.
+// exposureCache holds the result of findExposures, which takes long for many rules. It is safe for concurrent use.
+type exposureCache struct {
+	find func(*config.File, *decide.Clients) []exposure
+
+	mu       sync.Mutex // guards the rest
+	inputs   exposureInputs
+	nextWalk time.Time
+	found    []exposure
+}
+
+// get returns the result of find, and computes it only if the rules or the tables have changed.
 func (c *exposureCache) get(f *config.File, clients *decide.Clients, tables []rules.TableVersion, now time.Time) []exposure {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f != c.file || clients != c.clients || !slices.Equal(tables, c.tables) || now.After(c.expires) {
-		c.found = findExposures(f, clients)
-		c.file = f
-		c.clients = clients
-		c.tables = tables
-		c.expires = now.Add(exposureLifetime)
+	old := c.inputs
+	c.inputs = exposureInputs{file: f, clients: clients, tables: tables, otherTables: old.otherTables}
+	if f != old.file || now.After(c.nextWalk) {
+		c.inputs.otherTables = rules.OtherTablesVersion(f)
+		c.nextWalk = now.Add(tableWalkInterval)
+	}
+	if f != old.file || clients != old.clients || !slices.Equal(tables, old.tables) || c.inputs.otherTables != old.otherTables {
+		c.found = c.find(f, clients)
 	}
 	return c.found
 }
@@ -78,7 +89,7 @@ func (n *node) registerOpenRelayMetric() error {
 		metric.WithDescription("1 if any client can relay through a listener that does not set open_relay; by listener"))
 	mistyped, err2 := meter.Int64ObservableGauge("quorumta_smtp_mistyped_network",
 		metric.WithDescription("1 if the public addresses on both sides of a private network can relay, as with 172.0.0.0/8; by listener, network"))
-	var cache exposureCache
+	cache := exposureCache{find: findExposures}
 	_, err3 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		for _, x := range cache.get(n.running.Load(), n.smtp.Clients(), n.directories.Versions(), time.Now()) {
 			listener := attribute.String("listener", x.listener)

@@ -36,7 +36,9 @@ func (n *node) wireSites() {
 		SuspensionPrefix: suspension.Suspensions, ThrottlePrefix: suspension.ThrottlePrefix,
 		ReroutePrefix: suspension.Reroutes, CheckHost: route.CheckHost,
 		SuspendedHops: n.delivery.SuspendedHops, Lookup: n.lookupSiteName,
-		All: n.listSites, WarmUps: n.listWarmUps, Retry: n.delivery.Retry, RetryPastCutoff: n.delivery.RetryPastCutoff,
+		All:     func() []api.Site { return n.newSiteLister().listAll() },
+		Notable: func(keys []string, limit int) []api.Site { return n.newSiteLister().listNotable(keys, limit) },
+		WarmUps: n.listWarmUps, Retry: n.delivery.Retry, RetryPastCutoff: n.delivery.RetryPastCutoff,
 	})
 }
 
@@ -63,45 +65,120 @@ func (n *node) lookupSiteName(name string) (isHop bool, setting string, hosts []
 	return isHop, setting, slices.Compact(hosts)
 }
 
-// listSites returns the status of this node's destinations in API form, sorted by key.
-func (n *node) listSites() []api.Site {
-	list := []api.Site{}
+// siteLister converts this node's destinations to their API form.
+type siteLister struct {
+	all []*site.Site
+	// waiting counts the jobs of each destination. listed holds the next hops that the routers name.
+	waiting map[string]int
+	listed  map[string]bool
+	// isStale may read the queue's database.
+	isStale     func(*site.Site) bool
+	isSuspended func(suspension.Site) bool
+}
+
+// newSiteLister returns a lister for the current destinations.
+func (n *node) newSiteLister() *siteLister {
 	all, waiting, suspensions := n.delivery.Sites()
-	listed := map[string]bool{}
+	l := &siteLister{all: all, waiting: waiting, listed: map[string]bool{}, isStale: n.delivery.Stale, isSuspended: suspensions.IsSuspended}
 	for _, keys := range n.delivery.Routes() {
 		for _, key := range keys {
-			listed[hopname.Of(key)] = true
+			l.listed[hopname.Of(key)] = true
 		}
 	}
-	for _, one := range all {
-		s := one.Status()
-		x := api.Site{
-			Key: s.Key, Hosts: s.Hosts, Connections: s.Connections, Limit: s.Limit, Waiting: waiting[s.Key],
-			Rules: s.Rules, MailSuspended: suspensions.IsSuspended(one), Provider: s.Provider,
+	return l
+}
+
+// listAll returns all destinations, sorted by key.
+func (l *siteLister) listAll() []api.Site {
+	list := make([]api.Site, 0, len(l.all))
+	for _, one := range l.all {
+		list = append(list, l.describe(one, l.isStale(one)))
+	}
+	return sortSites(list)
+}
+
+// listNotable returns, sorted by key, the configured destinations, those with the given keys, and enough of the
+// troubled ones to include the limit worst. It examines no others in detail.
+func (l *siteLister) listNotable(keys []string, limit int) (list []api.Site) {
+	type candidate struct {
+		site *site.Site
+		// weight is 0 unless the destination may be a problem.
+		weight  int
+		hanging bool
+	}
+	wanted := make(map[string]bool, len(keys))
+	for _, key := range keys {
+		wanted[key] = true
+	}
+	var troubled []candidate
+	for _, one := range l.all {
+		switch t := one.Trouble(); {
+		case t.Configured || wanted[one.Key()]:
+			list = append(list, l.describe(one, l.isStale(one)))
+		case (t.Failing || t.Undelivered >= api.ProblemRun) && !l.isSuspended(one):
+			troubled = append(troubled, candidate{one, 1 + l.waiting[one.Key()], t.Hanging})
+		case t.Failing || t.Hanging || t.Undelivered > 0:
+			troubled = append(troubled, candidate{one, 0, t.Hanging})
 		}
-		for i := range s.Used {
-			x.Limits = append(x.Limits, s.Used[i].Rule.Describe()...)
+	}
+	slices.SortFunc(troubled, func(a, b candidate) int {
+		if a.weight != b.weight {
+			return b.weight - a.weight
 		}
-		if s.Place != s.Key {
-			x.BaseKey = s.Place
+		return strings.Compare(a.site.Key(), b.site.Key())
+	})
+	added, problems := 0, 0
+	for _, c := range troubled {
+		if problems == limit || (added >= limit && c.weight == 0) {
+			break
 		}
-		if s.Shared {
-			x.Share = &s.Share
+		stale := l.isStale(c.site)
+		if stale && !c.hanging {
+			continue
 		}
-		if !s.Suspended.IsZero() {
-			x.Suspended = &api.Time{Time: s.Suspended}
-		}
-		if !s.Suspended.IsZero() || !s.Since.IsZero() {
-			x.Failing, x.Reason = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
-		}
-		x.Recent, x.Hang = apiOutcomes(&s), apiHang(s.Hangs)
-		x.Recent.Stale, x.Recent.Configured = n.delivery.Stale(one), one.HasConfiguredHosts()
-		x.Recent.Listed = listed[hopname.Of(s.Key)]
-		_, x.Recent.Refusing = one.Refusal()
+		x := l.describe(c.site, stale)
 		list = append(list, x)
+		added++
+		if x.IsProblem() {
+			problems++
+		}
 	}
+	return sortSites(list)
+}
+
+// sortSites sorts a list by key, and returns it.
+func sortSites(list []api.Site) []api.Site {
 	slices.SortFunc(list, func(a, b api.Site) int { return strings.Compare(a.Key, b.Key) })
 	return list
+}
+
+// describe returns the status of one destination.
+func (l *siteLister) describe(one *site.Site, stale bool) api.Site {
+	s := one.Status()
+	x := api.Site{
+		Key: s.Key, Hosts: s.Hosts, Connections: s.Connections, Limit: s.Limit, Waiting: l.waiting[s.Key],
+		Rules: s.Rules, MailSuspended: l.isSuspended(one), Provider: s.Provider,
+	}
+	for i := range s.Used {
+		x.Limits = append(x.Limits, s.Used[i].Rule.Describe()...)
+	}
+	if s.Place != s.Key {
+		x.BaseKey = s.Place
+	}
+	if s.Shared {
+		x.Share = &s.Share
+	}
+	if !s.Suspended.IsZero() {
+		x.Suspended = &api.Time{Time: s.Suspended}
+	}
+	if !s.Suspended.IsZero() || !s.Since.IsZero() {
+		x.Failing, x.Reason = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
+	}
+	x.Recent, x.Hang = apiOutcomes(&s), apiHang(s.Hangs)
+	x.Recent.Stale, x.Recent.Configured = stale, one.HasConfiguredHosts()
+	x.Recent.Listed = l.listed[hopname.Of(s.Key)]
+	_, x.Recent.Refusing = one.Refusal()
+	return x
 }
 
 // apiHang summarizes a destination's hanging sessions, or returns nil if it has none.

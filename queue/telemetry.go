@@ -100,8 +100,8 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 				due += q.queries.Due(o.Shard(), r, now)
 				waited = max(waited, q.longestOverdue(o, r, now))
 				state.EachQueued(r, "", func(id mail.MessageID) bool { // IDs sort by time
-					if m, ok := state.Load(r, id); ok {
-						age = max(age, now.Sub(m.At))
+					if _, at, ok := state.Acceptance(r, id); ok {
+						age = max(age, now.Sub(at))
 					}
 					return false
 				})

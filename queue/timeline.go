@@ -11,7 +11,11 @@ import (
 type timedView struct {
 	state.Reader
 	timeline state.Timeline
+	applied  uint64
 }
+
+// AppliedIndex returns the index of the last entry that the view reflects, for state.VersionOf.
+func (v timedView) AppliedIndex() uint64 { return v.applied }
 
 // Timeline returns the shard's timeline, for state.TimelineOf.
 func (v timedView) Timeline() state.Timeline { return v.timeline }

@@ -22,7 +22,8 @@ func (ss *shards) View(shard uint16, f func(state.Reader)) error {
 		return err
 	}
 	defer done()
-	f(timedView{v, ss.timeline(shard)})
+	applied, _ := v.Applied()
+	f(timedView{Reader: v, timeline: ss.timeline(shard), applied: applied})
 	return nil
 }
 

@@ -24,8 +24,25 @@ type Failing struct {
 // maxFailing limits the destinations reported, since there can be one per domain.
 const maxFailing = 10
 
-// ObserveFailing registers gauges for the worst failing destinations, ranked by waiting jobs and then by
-// duration. failing is called whenever metrics are collected.
+// WorstFailing returns the worst destinations that are not stale, ranked by waiting jobs and then by duration. It calls
+// isStale only until it has enough of them, and reorders all.
+func WorstFailing(all []Failing, isStale func(site string) bool) (worst []Failing) {
+	slices.SortFunc(all, func(a, b Failing) int {
+		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Since, a.Since), cmp.Compare(a.Site, b.Site))
+	})
+	for _, f := range all {
+		if len(worst) == maxFailing {
+			break
+		}
+		if !isStale(f.Site) {
+			worst = append(worst, f)
+		}
+	}
+	return worst
+}
+
+// ObserveFailing registers gauges for the worst failing destinations. failing is called whenever metrics are
+// collected, and returns a result of WorstFailing.
 func ObserveFailing(m metric.Meter, failing func() []Failing) error {
 	since, err1 := m.Float64ObservableGauge("quorumta_delivery_site_failing", metric.WithUnit("s"),
 		metric.WithDescription("How long a site has been failing, for the ten worst sites known to this node; by site, named"))
@@ -35,11 +52,7 @@ func ObserveFailing(m metric.Meter, failing func() []Failing) error {
 		return err
 	}
 	_, err := m.RegisterCallback(func(_ context.Context, to metric.Observer) error {
-		list := failing()
-		slices.SortFunc(list, func(a, b Failing) int {
-			return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Since, a.Since), cmp.Compare(a.Site, b.Site))
-		})
-		for _, f := range list[:min(len(list), maxFailing)] {
+		for _, f := range failing() {
 			attrs := metric.WithAttributes(attribute.String("site", f.Site), attribute.Bool("named", f.Named))
 			to.ObserveFloat64(since, f.Since.Seconds(), attrs)
 			to.ObserveInt64(waiting, int64(f.Waiting), attrs)

@@ -66,11 +66,15 @@ func TestDelayHistogramResolvesDays(t *testing.T) {
 
 func TestOnlyTenWorstFailingSitesAreReported(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
+	examined := 0
 	err := ObserveFailing(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""), func() (list []Failing) {
 		for i := range 100 {
 			list = append(list, Failing{Site: fmt.Sprint("s", i), Since: time.Duration(i) * time.Second, Waiting: i / 99})
 		}
-		return list
+		return WorstFailing(list, func(site string) bool {
+			examined++
+			return site == "s95"
+		})
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +85,7 @@ func TestOnlyTenWorstFailingSitesAreReported(t *testing.T) {
 		site, _ := p.Attributes.Value("site")
 		named[site.AsString()] = p.Value
 	}
-	if len(named) != 10 || named["s99"] != 99 || named["s90"] != 90 {
-		t.Errorf("reported sites = %v, want s90 to s99", named)
+	if len(named) != 10 || named["s99"] != 99 || named["s89"] != 89 || named["s95"] != 0 || examined != 11 {
+		t.Errorf("reported sites = %v after examining %d, want s89 to s99 without the stale s95, after examining 11", named, examined)
 	}
 }

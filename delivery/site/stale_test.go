@@ -3,41 +3,30 @@ package site
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"quorumta/delivery/route"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
 
-func TestStaleRarelyReadsMessagesIfManyDestinationsFail(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const count = 2000
-		set := New(Options{})
-		m := &state.Message{Recipients: []state.Recipient{{Phase: state.Pending}}}
-		for i := range count {
-			set.Site(route.Target{Key: fmt.Sprint("mx", i)}).RecordFailure(m, 0, Undelivered{})
-		}
+func TestStaleReadsOneRecipientUntilTheMailIsGone(t *testing.T) {
+	s := New(Options{}).Site(route.Target{Key: "mx"})
+	for i := range 100 {
+		s.RecordFailure(queuedFor(fmt.Sprint(i)), 0, Undelivered{})
+	}
+	waiting := &state.Recipient{Phase: state.Pending}
+	for _, x := range []struct {
+		recipient *state.Recipient
+		stale     bool
+		reads     int
+	}{{waiting, false, 1}, {waiting, false, 1}, {nil, true, maxWaiters}, {nil, true, 0}} {
 		reads := 0
-		countStale := func() (stale int) {
-			for _, s := range set.All() {
-				if s.Stale(func(mail.MessageID) *state.Message { reads++; return m }) {
-					stale++
-				}
-			}
-			return stale
+		stale := s.Stale(func(mail.MessageID, uint32) *state.Recipient {
+			reads++
+			return x.recipient
+		})
+		if stale != x.stale || reads != x.reads {
+			t.Errorf("Stale() = %t after %d reads, want %t after %d", stale, reads, x.stale, x.reads)
 		}
-		for range 10 {
-			if stale := countStale(); stale > 0 || reads != count {
-				t.Fatalf("%d destinations are stale after %d reads, want none after %d", stale, reads, count)
-			}
-			time.Sleep(5 * time.Second)
-		}
-		m = nil
-		time.Sleep(count * confirmationSpacing)
-		if stale := countStale(); stale != count {
-			t.Errorf("%d destinations are stale without their mail, want %d", stale, count)
-		}
-	})
+	}
 }

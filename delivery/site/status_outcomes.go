@@ -53,10 +53,6 @@ const (
 	maxWaiters = 32
 	// failureTTL is how long a failure that left no mail waiting is still reported.
 	failureTTL = time.Hour
-	// Stale reads a message to confirm that mail waits for an MX host. It trusts the result for confirmationSpacing
-	// times the number of destinations above fewSites, which limits these reads however many destinations fail.
-	confirmationSpacing = 50 * time.Millisecond
-	fewSites            = 100
 )
 
 // history holds the counters behind a destination's Outcomes. The Site's mutex guards it.
@@ -69,8 +65,6 @@ type history struct {
 	superseded bool
 	// waiters is a sample of the recipients that are waiting for the destination.
 	waiters []waiter
-	// confirmedUntil is the time until which one of them is assumed to be still waiting.
-	confirmedUntil time.Time
 }
 
 // waiter identifies a queued recipient and the failure that it was last known to have.
@@ -82,14 +76,13 @@ type waiter struct {
 	reply  mail.Reply
 }
 
-// isWaiting reports whether the recipient is still queued in m, which may be nil, and has not been deferred
-// elsewhere since it was sampled.
-func (w *waiter) isWaiting(m *state.Message) bool {
-	if m == nil || int(w.n) >= len(m.Recipients) {
-		return false
-	}
-	r := &m.Recipients[w.n]
-	return r.Phase.IsQueued() && (r.LastFailed.Equal(w.failed) || (r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text))) // stored replies are truncated
+// FindRecipient returns the status of recipient n of a queued message, or nil.
+type FindRecipient func(id mail.MessageID, n uint32) *state.Recipient
+
+// isWaiting reports whether the recipient is still queued, and has not been deferred elsewhere since it was sampled.
+func (w *waiter) isWaiting(find FindRecipient) bool {
+	r := find(w.id, w.n)
+	return r != nil && r.Phase.IsQueued() && (r.LastFailed.Equal(w.failed) || (r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text))) // stored replies are truncated
 }
 
 // RecordDelivery records that the destination has accepted a message.
@@ -167,19 +160,11 @@ func (h *history) addWaiter(m *state.Message, n uint32, reply mail.Reply) {
 	h.waiters[i] = waiter{mail.MessageID(strings.Clone(string(m.Accepted.ID))), n, m.Recipients[n].LastFailed, reply}
 }
 
-// count returns the number of destinations.
-func (s *Set) count() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.sites)
-}
-
 // Supersede marks the failures of all destinations as predating the current routers.
 func (s *Set) Supersede() {
 	for _, one := range s.All() {
 		one.mu.Lock()
 		one.history.superseded = true
-		one.history.confirmedUntil = time.Time{}
 		one.mu.Unlock()
 		one.Breaker().RetryAll()
 	}
@@ -190,8 +175,8 @@ func (s *Set) Supersede() {
 
 // Stale reports whether the destination's last failure is irrelevant, because another node delivers
 // there or no mail is waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL
-// unless it is superseded. find returns a queued message, or nil; it is called without locks.
-func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
+// unless it is superseded. find is called without locks.
+func (s *Site) Stale(find FindRecipient) bool {
 	if s.causes.Delegated() {
 		return true
 	}
@@ -205,23 +190,18 @@ func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
 		last := &h.Replies[0]
 		significant = (last.Permanent || last.PassedOn) && s.set.o.Now().Sub(last.At) < failureTTL
 	}
-	now := s.set.o.Now()
-	if significant || now.Before(h.confirmedUntil) {
+	if significant {
 		s.mu.Unlock()
 		return false
 	}
 	waiters := slices.Clone(h.waiters)
 	s.mu.Unlock()
-	first := slices.IndexFunc(waiters, func(w waiter) bool { return w.isWaiting(find(w.id)) })
+	first := slices.IndexFunc(waiters, func(w waiter) bool { return w.isWaiting(find) })
 	if first >= 0 {
 		waiters = waiters[:first]
 	}
-	trust := time.Duration(s.set.count()-fewSites) * confirmationSpacing
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if first >= 0 && !s.target.Named {
-		h.confirmedUntil = now.Add(trust)
-	}
 	h.waiters = slices.DeleteFunc(h.waiters, func(w waiter) bool { return slices.Contains(waiters, w) })
 	return len(h.waiters) == 0
 }

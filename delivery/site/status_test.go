@@ -68,7 +68,7 @@ func TestFailureIsStaleOnceItsCauseHasGone(t *testing.T) {
 			x.failure.Why = refused
 			s.RecordFailure(m, 0, x.failure)
 			x.then(set, m)
-			if got := s.Stale(func(mail.MessageID) *state.Message { return m }); got != x.stale {
+			if got := s.Stale(func(_ mail.MessageID, n uint32) *state.Recipient { return &m.Recipients[n] }); got != x.stale {
 				t.Errorf("%s: Stale() = %v, want %v", name, got, x.stale)
 			}
 		})

@@ -28,6 +28,8 @@ type Sites struct {
 	CheckHost     func(host string) error
 	// All lists this node's destinations.
 	All func() []api.Site
+	// Notable is like All for the configured destinations, those with the given keys, and at least the limit worst others.
+	Notable func(keys []string, limit int) []api.Site
 	// SuspendedHops returns the keys of the suspended next hops, and those for which a router has no other upstream.
 	SuspendedHops func() (all, blocking []string)
 	// Lookup reports whether a router lists name as a next hop. If name is instead that of a router, transport or site
@@ -101,6 +103,21 @@ func (s *Server) LocalSites(name string) *api.Sites {
 	}
 	out.WarmUps, out.Reroutes = s.warmUps(name, out.Sites), s.reroutes(name)
 	return out
+}
+
+// NotableSites returns the destinations that Sites.Notable selects.
+func (s *Server) NotableSites(keys []string, limit int) []api.Site {
+	if s.sites.Notable == nil {
+		return nil
+	}
+	reroutes := s.reroutes("")
+	list := s.sites.Notable(keys, limit)
+	for i := range list {
+		if isRerouted(&list[i], reroutes) {
+			list[i].Recent.Stale = true
+		}
+	}
+	return list
 }
 
 // suspensions returns the operators' suspensions that match.

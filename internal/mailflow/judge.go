@@ -81,7 +81,7 @@ func (r *Record) Incidents(c Context) []Incident {
 				troubled = append(troubled, w)
 			}
 		}
-		slices.SortFunc(troubled[first:], func(a, b *window) int { return cmp.Compare(a.scope.String(), b.scope.String()) })
+		slices.SortFunc(troubled[first:], func(a, b *window) int { return compareScopes(a.scope, b.scope) })
 	}
 	for _, w := range troubled {
 		if w.failures < minMessages {
@@ -102,6 +102,17 @@ func (r *Record) Incidents(c Context) []Incident {
 		}
 	}
 	return j.found
+}
+
+// compareScopes orders two scopes of one kind as their texts would be, without building these.
+func compareScopes(a, b Scope) int {
+	switch {
+	case a.Inbound == b.Inbound:
+		return cmp.Compare(a.Name, b.Name)
+	case a.Inbound:
+		return 1
+	}
+	return -1
 }
 
 // Unrepaired returns the last result of each router and provider, if that is a failure that may still apply.

@@ -1,8 +1,14 @@
 package rules
 
 import (
+	"cmp"
+	"hash/maphash"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 
+	"quorumta/internal/config"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/system/filestamp"
 )
@@ -33,3 +39,36 @@ func (d *Directories) Versions() (all []TableVersion) {
 	}
 	return all
 }
+
+// OtherTablesVersion returns a number that changes with the files of the tables that Versions leaves out: directories,
+// files for each domain, and optional files. It examines every one of these files.
+func OtherTablesVersion(f *config.File) uint64 {
+	var sum maphash.Hash
+	sum.SetSeed(versionSeed)
+	add := func(path string) {
+		stamp, _ := filestamp.Stat(path) // zero for a missing file
+		_, _ = sum.WriteString(path)     // a hash never fails
+		maphash.WriteComparable(&sum, stamp)
+	}
+	for i := range f.Lookups {
+		switch l := &f.Lookups[i]; {
+		case l.Dir != "":
+			_ = fs.WalkDir(os.DirFS(l.Dir), ".", func(name string, _ fs.DirEntry, _ error) error {
+				add(filepath.Join(l.Dir, name))
+				return nil
+			})
+		case l.PerDomain():
+			before, after, _ := strings.Cut(l.File, table.Domain)
+			dir, prefix := filepath.Split(before)
+			names, _ := fs.Glob(os.DirFS(cmp.Or(dir, ".")), prefix+"*"+strings.ReplaceAll(after, table.Domain, "*"))
+			for _, name := range names {
+				add(filepath.Join(dir, name))
+			}
+		case l.Optional:
+			add(l.File)
+		}
+	}
+	return sum.Sum64()
+}
+
+var versionSeed = maphash.MakeSeed()

@@ -31,7 +31,7 @@ func newAlertWatcher(o Options) *alert.Watcher {
 		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
 		Shortage: o.Shortage, Floating: o.Floating,
 		Cluster: func() alert.Cluster { return observeCluster(c, down) },
-		Sites:   func() []api.Site { return o.Admin.LocalSites("").Sites },
+		Sites:   o.Admin.NotableSites,
 		SuspendedHops: func() []string {
 			all, _ := o.Admin.SuspendedHops()
 			return all

@@ -51,8 +51,10 @@ func (s *quarantineSet) sorted() []mail.MessageID {
 
 // Quarantined returns the oldest messages that are held because they have crashed several processes.
 func (l *Leader) Quarantined() (ids []mail.MessageID) {
+	v := l.opt.View(l.shard)
+	defer v.Close()
 	for _, id := range l.quarantine.sorted() {
-		if m, ok := l.Message(id); ok && m.HeldBy == quarantineHolder {
+		if state.HolderOf(v, id) == quarantineHolder {
 			ids = append(ids, id)
 		}
 		if len(ids) == maxQuarantinedListed {

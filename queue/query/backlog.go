@@ -56,6 +56,8 @@ func (b *Backlog) add(o *Backlog) {
 type backlogResponse struct {
 	Domains []Backlog `json:"domains"`
 	AsOf    time.Time `json:"as_of"`
+	// version is the state that was scanned. It is known only on the node that has done so.
+	version state.Version
 }
 
 // serveBacklog returns the backlog of this node's replica.
@@ -63,10 +65,17 @@ func (qc *Client) serveBacklog(ctx context.Context, req countRequest) (backlogRe
 	return qc.backlogs.get(ctx, qc, req.Shard, qc.scanBacklog)
 }
 
-// scanBacklog scans a shard's queued messages and sums them by recipient domain.
+// scanBacklog scans a shard's queued messages and sums them by recipient domain. It reads none of them if the shard has
+// not changed since the last scan.
 func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
 	domains := map[string]*Backlog{}
+	last := qc.backlogs.previous(shard)
+	var version state.Version
 	err := qc.o.Replicas.View(shard, func(r state.Reader) {
+		version = state.VersionOf(r)
+		if version.IsSame(last.version) {
+			return
+		}
 		state.EachMessage(r, "", func(m *state.Message) bool {
 			addToBacklog(m, domains)
 			return ctx.Err() == nil
@@ -75,7 +84,11 @@ func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogRespons
 	if err != nil || ctx.Err() != nil {
 		return backlogResponse{}, cmp.Or(err, ctx.Err())
 	}
-	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: qc.o.Now()}
+	if version.IsSame(last.version) {
+		last.AsOf = qc.o.Now()
+		return last, nil
+	}
+	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: qc.o.Now(), version: version}
 	for _, b := range domains {
 		now.Domains = append(now.Domains, *b)
 	}

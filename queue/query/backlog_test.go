@@ -83,3 +83,49 @@ func TestCachedBacklogIsNotModified(t *testing.T) {
 		}
 	})
 }
+
+// versioned is a replica whose views have a version, and that counts their scans.
+type versioned struct {
+	replica
+	applied uint64
+	scans   int
+}
+
+func (v *versioned) View(shard uint16, f func(state.Reader)) error {
+	return v.replica.View(shard, func(r state.Reader) { f(versionedView{r, v}) })
+}
+
+type versionedView struct {
+	state.Reader
+	of *versioned
+}
+
+func (v versionedView) AppliedIndex() uint64 { return v.of.applied }
+
+func (v versionedView) Scan(lo, hi []byte, f func(key, value []byte) bool) {
+	v.of.scans++
+	v.Reader.Scan(lo, hi, f)
+}
+
+func TestBacklogOfAnUnchangedShardIsNotScannedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNodes(t, t.Context())
+		shard := &versioned{replica: n.a.o.Replicas.(replica)}
+		n.a.o.Replicas = shard
+		for queued := 1; queued <= 2; queued++ {
+			n.accept(queued)
+			shard.applied++
+			for round := range 3 {
+				time.Sleep(time.Minute)
+				shard.scans = 0
+				domains, asOf, _, err := n.a.Backlog(t.Context())
+				if err != nil || len(domains) != 1 || domains[0].Recipients != queued || !asOf.Equal(time.Now()) {
+					t.Fatalf("Backlog() = %v as of %v, %v, want %d recipients as of now", domains, asOf, err, queued)
+				}
+				if (shard.scans > 0) != (round == 0) {
+					t.Errorf("call %d after a change made %d scans, want only the first to scan", round+1, shard.scans)
+				}
+			}
+		}
+	})
+}

@@ -26,6 +26,18 @@ type shardScan[R any] struct {
 	response R
 	err      error
 	expires  time.Time
+	// previous is the response of the scan before this one, or the zero value.
+	previous R
+}
+
+// previous returns the response of the scan before the running one, or the zero value.
+func (c *scanCache[R]) previous(shard uint16) (none R) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.shards[shard]; s != nil {
+		return s.previous
+	}
+	return none
 }
 
 // fresh reports whether the scan is still running or its result has not expired.
@@ -47,7 +59,11 @@ func (c *scanCache[R]) get(ctx context.Context, qc *Client, shard uint16, scan f
 	c.mu.Lock()
 	s := c.shards[shard]
 	if s == nil || !s.fresh() {
+		old := s
 		s = &shardScan[R]{done: make(chan struct{})}
+		if old != nil {
+			s.previous = old.response
+		}
 		if !qc.o.Spawn(func(ctx context.Context) { s.run(ctx, shard, scan) }) {
 			c.mu.Unlock()
 			return none, context.Canceled // the node is shutting down

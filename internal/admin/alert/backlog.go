@@ -12,10 +12,12 @@ import (
 )
 
 // The backlog is a scan of the queue. It is read every backlogInterval while it is needed, and every
-// slowBacklogInterval if the scan times out.
+// slowBacklogInterval if the scan times out. While the number of deferred messages stays the same, the interval is at
+// least pausePerDeferred for each of them, up to slowBacklogInterval.
 const (
 	backlogInterval     = 15 * time.Second
 	slowBacklogInterval = 5 * time.Minute
+	pausePerDeferred    = 20 * time.Millisecond
 )
 
 // fetchBacklog updates the backlog if mail is deferred, or an alert depends on it.
@@ -28,7 +30,9 @@ func (w *Watcher) fetchBacklog(ctx context.Context) {
 		e.backlog = nil
 		return
 	}
-	if time.Now().Before(e.nextBacklog) {
+	steady := e.backlog != nil && e.queued.Deferred == e.backlogDeferred
+	pause := min(time.Duration(e.queued.Deferred)*pausePerDeferred, slowBacklogInterval)
+	if time.Now().Before(e.nextBacklog) || (steady && time.Since(e.backlogAt) < pause) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -39,6 +43,8 @@ func (w *Watcher) fetchBacklog(ctx context.Context) {
 	switch {
 	case err == nil && len(backlog.Missing) == 0:
 		e.backlog = backlog
+		e.backlogAt = time.Now()
+		e.backlogDeferred = e.queued.Deferred
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) && w.retainer.isSettled(time.Now()):
 		e.nextBacklog = time.Now().Add(slowBacklogInterval)
 	}

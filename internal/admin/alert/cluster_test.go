@@ -76,7 +76,7 @@ func (c *testCluster) start(name string) {
 		Node: name, Log: slog.New(slog.DiscardHandler), File: filepath.Join(c.dir, name),
 		Gather:  func() ([]*dto.MetricFamily, error) { return parseMetrics(locked(c, func() string { return n.page })) },
 		Cluster: func() Cluster { return locked(c, func() Cluster { return c.viewFrom(name) }) },
-		Sites:   func() []api.Site { return locked(c, func() []api.Site { return slices.Clone(n.sites) }) },
+		Sites:   func([]string, int) []api.Site { return locked(c, func() []api.Site { return slices.Clone(n.sites) }) },
 		Expected: func() map[string]time.Duration {
 			return locked(c, func() map[string]time.Duration { return c.expected })
 		},

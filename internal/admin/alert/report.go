@@ -68,7 +68,7 @@ func (w *Watcher) Report(q Request) Report {
 	w.mu.Lock()
 	report := w.report
 	w.mu.Unlock()
-	report.Sites = selectSites(w.o.Sites(), q.Sites)
+	report.Sites = selectSites(w.o.Sites(q.Sites, maxReportedSites), q.Sites)
 	report.Activity, report.Cursor = w.o.Activity.changes(q.Cursor)
 	if q.FlowCursor != nil {
 		report.Flow, report.FlowCursor = w.o.Flow.Changes(*q.FlowCursor)
@@ -96,6 +96,9 @@ type evidence struct {
 	// backlog is nil if it is unknown. It is not read again before nextBacklog.
 	backlog     *api.Backlog
 	nextBacklog time.Time
+	// backlogAt is when it was read, and backlogDeferred the number of deferred messages at that time.
+	backlogAt       time.Time
+	backlogDeferred uint64
 	// members holds every member's report about the floating addresses, and addresses their summary. probes has an
 	// entry for each address that this node is probing.
 	members   []api.Node
@@ -108,7 +111,7 @@ func (w *Watcher) fetch(ctx context.Context) {
 	e := &w.evidence
 	asked := e.troubled
 	e.reports, e.complete = w.fetchReports(ctx, asked)
-	e.localSites = selectSites(w.o.Sites(), asked)
+	e.localSites = selectSites(w.o.Sites(asked, maxReportedSites), asked)
 	e.queued = w.queued
 	byNode := map[string]*api.Sites{w.o.Node: {Sites: e.localSites}}
 	for node, report := range e.reports {

@@ -14,6 +14,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mailflow"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Options configures a Watcher. Node, Gather and Log are required.
@@ -25,8 +26,9 @@ type Options struct {
 	Cluster func() Cluster
 	// Fetch returns another node's report. It is called concurrently, and must return when ctx is done.
 	Fetch func(ctx context.Context, node string, q Request) (Report, error)
-	// Sites returns this node's destinations. It is called concurrently.
-	Sites func() []api.Site
+	// Sites returns at least this node's configured destinations, those with the given keys, and the limit worst others.
+	// It is called concurrently.
+	Sites func(keys []string, limit int) []api.Site
 	// SuspendedHops returns the keys of the configured next hops that operators have suspended.
 	SuspendedHops func() []string
 	// Backlog returns the cluster's queued mail. It must return when ctx is done.
@@ -123,7 +125,7 @@ func New(o Options) *Watcher {
 		o.Cluster = func() Cluster { return Cluster{} }
 	}
 	if o.Sites == nil {
-		o.Sites = func() []api.Site { return nil }
+		o.Sites = func([]string, int) []api.Site { return nil }
 	}
 	if o.SuspendedHops == nil {
 		o.SuspendedHops = func() []string { return nil }
@@ -156,7 +158,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	background.Go(func() { w.scanDeadLetters(ctx) })
 	background.Go(func() { w.scanOldMail(ctx) })
 	background.Go(func() { w.keepSaved(ctx) }) // a hung disk must not stop the alerts
-	tick := time.NewTicker(time.Second)
+	tick := ctxtime.NewTicker(time.Second)
 	defer tick.Stop()
 	var fetched, evaluated, leaderlessAt time.Time
 	for {

@@ -33,6 +33,8 @@ type queueScan struct {
 	done, inProgress *bucket
 	after            mail.MessageID
 	ended            time.Time
+	// version is the state in which the latest scan began. If the shard is still in it after that scan, done is exact.
+	version state.Version
 }
 
 // sampleLoop scans the queues and records their lengths until ctx is done.
@@ -58,7 +60,7 @@ func (c *Collector) sampleLoop(ctx context.Context) {
 				delete(s.shards, shard)
 			}
 		}
-		if !ctxtime.Sleep(ctx, time.Second) {
+		if !ctxtime.Sleep(ctx, ctxtime.UntilTick(time.Second)) {
 			return
 		}
 	}
@@ -75,6 +77,14 @@ func (s *sampler) scanBatch(k *Collector, shard uint16) {
 		return
 	}
 	_ = k.o.View(shard, func(r state.Reader) { // without a replica there is nothing to count
+		if c.after == "" {
+			version := state.VersionOf(r)
+			if version.IsSame(c.version) {
+				c.ended = time.Now()
+				return
+			}
+			c.version = version
+		}
 		left := readAtOnce
 		state.EachQueued(r, c.after, func(id mail.MessageID) bool {
 			if m, ok := state.Load(r, id); ok {
@@ -85,7 +95,7 @@ func (s *sampler) scanBatch(k *Collector, shard uint16) {
 			return left > 0
 		})
 		if left > 0 {
-			*c = queueScan{done: c.inProgress, inProgress: new(bucket), ended: time.Now()}
+			*c = queueScan{done: c.inProgress, inProgress: new(bucket), ended: time.Now(), version: c.version}
 		}
 	})
 }

@@ -1,0 +1,49 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/lookups"
+	decide "quorumta/smtp/rules"
+)
+
+func TestOpenRelayCheckIsRepeatedOnlyAfterAChange(t *testing.T) {
+	dir := t.TempDir()
+	f := &config.File{Lookups: []lookups.Lookup{
+		{Dir: filepath.Join(dir, "folder")},
+		{File: filepath.Join(dir, "${domain}.txt")},
+		{File: filepath.Join(dir, "optional"), Optional: true},
+	}}
+	if err := os.MkdirAll(filepath.Join(dir, "folder", "sub"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	checks := 0
+	cache := exposureCache{find: func(*config.File, *decide.Clients) []exposure {
+		checks++
+		return nil
+	}}
+	clients, now := &decide.Clients{}, time.Now()
+	expectOneCheck := func(change string) {
+		checks = 0
+		for range 5 {
+			now = now.Add(time.Hour)
+			cache.get(f, clients, nil, now)
+		}
+		if checks != 1 {
+			t.Errorf("%d checks after %s, want 1", checks, change)
+		}
+	}
+	expectOneCheck("the start")
+	clients = &decide.Clients{}
+	expectOneCheck("a reload")
+	for i, name := range []string{"folder/sub/key", "folder/sub/key", "a.example.txt", "optional"} {
+		if err := os.WriteFile(filepath.Join(dir, name), make([]byte, i), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		expectOneCheck("writing " + name)
+	}
+}
