@@ -86,11 +86,9 @@ func (s *sampler) scanBatch(k *Collector, shard uint16) {
 			c.version = version
 		}
 		left := readAtOnce
-		state.EachQueued(r, c.after, func(id mail.MessageID) bool {
-			if m, ok := state.Load(r, id); ok {
-				s.countQueued(c.inProgress, m)
-			}
-			c.after = id
+		state.EachMessage(r, c.after, func(m *state.Message) bool {
+			s.countQueued(c.inProgress, m)
+			c.after = m.Accepted.ID
 			left--
 			return left > 0
 		})
