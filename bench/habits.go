@@ -190,6 +190,11 @@ func (c *habitsCmd) measure(ctx context.Context, h habit, k subject.Kind, dir st
 		return r, err
 	}
 	o := load.Options{Targets: sub.Addresses(), Sessions: 10, Count: int64(h.messages), Duration: c.Timeout, ConnectTimeout: 10 * time.Second}
+	if h.mode.Greylist > 0 { // each message needs a recipient of its own
+		for n := range h.messages {
+			o.Domains = append(o.Domains, fmt.Sprintf("d%d.example", n))
+		}
+	}
 	if !c.Spread {
 		o.Targets = o.Targets[:1]
 	}
