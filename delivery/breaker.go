@@ -13,6 +13,7 @@ import (
 	"quorumta/delivery/meters"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
+	"quorumta/delivery/worker"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
@@ -93,16 +94,21 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 }
 
 // sampleHost retries one of the messages that wait for a host, because it has accepted mail from another node. The
-// announcement is the host's name, followed by a space and a recipient domain if it concerns only that.
+// announcement is the host's name, followed by a space and a recipient domain if it concerns only that. After
+// worker.FreeConnectionsPrefix, it means that the host has connections to spare.
 func (d *Deliverer) sampleHost(announcement string) {
+	announcement, free := strings.CutPrefix(announcement, worker.FreeConnectionsPrefix)
 	host, domain, oneDomain := strings.Cut(announcement, " ")
 	for _, s := range d.sites.All() {
 		if !slices.ContainsFunc(s.Hosts(), func(h route.Host) bool { return strings.EqualFold(h.Name, host) }) {
 			continue
 		}
-		if oneDomain {
+		switch {
+		case free:
+			s.TakeOverConnections()
+		case oneDomain:
 			s.Breaker().RecordRepair(domain)
-		} else {
+		default:
 			s.Breaker().Prompt()
 		}
 	}

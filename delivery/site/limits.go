@@ -368,10 +368,16 @@ func (l *limiter) take(recipients int, now time.Time, timeout time.Duration) (ti
 	return wait, ok
 }
 
-// AwaitRate calls ReserveRate and sleeps for the returned duration. It returns false, with nothing reserved, if ReserveRate does
-// or ctx is canceled.
+// AwaitRate waits for the pacer, calls ReserveRate and sleeps for the returned duration. It returns false, with nothing
+// reserved, if either wait would exceed timeout, ReserveRate fails or ctx is canceled.
 func (s *Site) AwaitRate(ctx context.Context, recipients int, timeout time.Duration) bool {
+	if !s.awaitPace(ctx, timeout) {
+		return false
+	}
 	wait, ok := s.ReserveRate(recipients, timeout)
+	if !ok {
+		s.ReleasePace()
+	}
 	if !ok || wait == 0 {
 		return ok
 	}
@@ -388,6 +394,7 @@ func (s *Site) AwaitRate(ctx context.Context, recipients int, timeout time.Durat
 
 // ReleaseRate releases the capacity that ReserveRate reserved for a message that was not sent.
 func (s *Site) ReleaseRate(recipients int) {
+	s.ReleasePace()
 	if l := s.limiters.Load(); l != nil {
 		l.release(recipients)
 	}
@@ -441,6 +448,9 @@ const contendedIdleTimeout = 250 * time.Millisecond
 
 // IdleTimeout returns how long a connection may wait for the next message, capped at upper.
 func (s *Site) IdleTimeout(maximum time.Duration) time.Duration {
+	if s.isCrowded() {
+		maximum = min(maximum, contendedIdleTimeout)
+	}
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {
 			if t := a.grant.Load(); t.permit != nil && t.rule.Connections > 0 {

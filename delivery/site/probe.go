@@ -56,6 +56,7 @@ func (s *Site) resume(hosts map[string]bool) {
 	s.history.superseded = true
 	s.until = time.Time{}
 	s.pausedUntil = time.Time{}
+	s.pace.Reset()
 	c := connector{Site: s, target: s.target}
 	for _, h := range s.target.Hosts {
 		s.set.health.markWorking(c.endpointOf(h))

@@ -28,6 +28,9 @@ func (s *Site) Readiness() Readiness {
 		}
 		return Recovering
 	}
+	if s.isAheadOfPaceLocked(now) {
+		return RateLimited
+	}
 	state := Ready
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {

@@ -28,6 +28,10 @@ type record struct {
 	// An operator can reset those counts, but that does not end the outage. resumed is set from such a reset until
 	// a connection succeeds, and throttled from a throttling reply until a message is accepted.
 	resumed, throttled bool
+	// crowdedAt is when a connection was last refused as one too many, unless this node has handed over since.
+	crowdedAt time.Time
+	// pace is the rate limit that throttling replies have revealed.
+	pace pace
 	// untested is set from the expiry of an outage until a connection succeeds.
 	untested bool
 	// unreachable is set if the last attempt reached no host. recoveredAt is when a connection next succeeded, and

@@ -11,16 +11,16 @@ const (
 	reducedLimitTTL = time.Minute
 	// closeDelay is how long a host may take to notice that a connection has closed.
 	closeDelay = 500 * time.Millisecond
-	// ratePause is the first backoff after a destination that was accepting mail reports a limit. It is enough for
-	// a limit on messages per second.
+	// ratePause is the first backoff after a destination that was accepting mail reports a limit that is not paced.
 	ratePause = time.Second
 	// recipientLimitTTL is how long a learned limit on recipients per transaction applies.
 	recipientLimitTTL = time.Hour
 )
 
-// RecordThrottling records that the destination is throttling us. It backs off exponentially, is then probed with one
-// connection, and its connection limit is halved.
-func (s *Site) RecordThrottling(f Failure) {
+// RecordThrottling records that the destination has throttled a transaction that began at the given time. A rate limit
+// is left to the pacer, if that can explain it. Otherwise the destination backs off exponentially, is then probed with
+// one connection, and its connection limit is halved.
+func (s *Site) RecordThrottling(f Failure, began time.Time) {
 	c := s.Classify(f.Kind, f.Reply)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -28,20 +28,28 @@ func (s *Site) RecordThrottling(f Failure) {
 	if now.Before(s.pausedUntil) { // a reply to one of several concurrent transactions
 		return
 	}
-	if !s.inOutageLocked() {
-		s.since = now
+	if s.isPacedReply(c) && s.slowDownLocked(f, began, now) {
+		return
 	}
-	s.throttled = true
 	wait := backoff(s.throttleReplies, s.set.o.Suspend, s.set.o.SuspendMost)
 	if c.Limit() && c.Meaning != providers.Quota && s.throttleReplies == 0 && now.Sub(s.history.Delivered) < s.set.o.Suspend {
 		wait = min(wait, ratePause)
 	}
-	s.pausedUntil = now.Add(wait)
-	s.recordBackoffLocked()
+	s.pauseLocked(f, now, wait)
 	s.throttleReplies++
-	s.last = f
 	s.limit = max(1, s.limit/2)
 	s.growAfter = now.Add(reducedLimitTTL)
+}
+
+// pauseLocked stops all sending for the time wait, because of the throttling reply in f.
+func (s *Site) pauseLocked(f Failure, now time.Time, wait time.Duration) {
+	if !s.inOutageLocked() {
+		s.since = now
+	}
+	s.throttled = true
+	s.pausedUntil = now.Add(wait)
+	s.recordBackoffLocked()
+	s.last = f
 }
 
 // OpenConnections returns the number of open connections.
@@ -86,6 +94,7 @@ func (s *Site) reduceLimitLocked(refused int) {
 	s.limit = max(1, s.open)
 	s.rejectedAtConns = refused
 	s.retryLimitAt = exceed
+	s.crowdedAt = s.set.o.Now()
 }
 
 // RecordSuccess records an accepted message and raises the connection limit by one if allowed. A count that was

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"slices"
+	"time"
 
 	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/outcome"
@@ -36,10 +37,23 @@ func blamesHost(c providers.Class) bool {
 	return !c.Action.SparesOtherHosts() && c.Scope != providers.ScopeSender && c.Scope != providers.ScopeRecipient && c.Meaning != providers.TooManyRecipients
 }
 
-// slowDown makes the destination back off if the deferral indicates throttling.
-func (w *worker) slowDown(a *Attempt, refused *outcome.Verdict) {
-	if do := refused.Class.Action; do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
-		w.destQueue.Site.RecordThrottling(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
+// adjustPace reports a transaction that began at the given time to adaptive throttling. The destination slows down if
+// the deferral indicates throttling.
+func (w *worker) adjustPace(a *Attempt, x *transaction, began time.Time) {
+	s := w.destQueue.Site
+	refused := &x.widest
+	failure := site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply}
+	delivered := x.result.AnyDelivered()
+	if delivered {
+		s.RecordPace(began)
+	}
+	switch do := refused.Class.Action; {
+	case do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost:
+		s.RecordThrottling(failure, began)
+	case refused.Class.Scope == providers.ScopeSender && refused.Class.Meaning == providers.TooFast:
+		s.RecordSenderLimit(failure, began)
+	case !delivered && w.sent:
+		s.ReleasePace()
 	}
 }
 
@@ -65,6 +79,21 @@ func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window
 	}
 	a.traceOutcome(ctx, x.verdicts)
 	w.recordAsync(a, j, x.verdicts, failover.ShedConnection)
+}
+
+// FreeConnectionsPrefix starts the announcement that a node has stopped using the connections of a host that limits
+// them. The host's name follows. To older versions, the whole is an unknown host.
+const FreeConnectionsPrefix = "connections/"
+
+// announceFreeConnections tells the other nodes if this one has closed the last of the connections that they may be
+// waiting for.
+func (p *Pool) announceFreeConnections(s *site.Site) {
+	if !s.HandOverConnections() {
+		return
+	}
+	if hosts := s.Hosts(); len(hosts) > 0 {
+		p.o.Failures.Announce(FreeConnectionsPrefix + hosts[0].Name)
+	}
 }
 
 // observeReplies feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.

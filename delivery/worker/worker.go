@@ -34,8 +34,8 @@ type worker struct {
 	destQueue *window.DestinationQueue
 	prefetch  *prefetchQueue
 	conn      transport.Conn
-	// dialedAt is when the setup of the last session began.
-	dialedAt time.Time
+	// dialedAt is when the setup of the last session began, and offeredAt when the last transaction did.
+	dialedAt, offeredAt time.Time
 	// sentOnConn counts the messages sent over conn.
 	sentOnConn int
 	// job and history are those of the current attempt.
@@ -57,7 +57,9 @@ func (w *worker) run() {
 	for {
 		t, ok := w.nextTask(wait)
 		if !ok {
-			break
+			w.disconnect()
+			w.announceFreeConnections(w.destQueue.Site)
+			return
 		}
 		if !w.destQueue.Site.AwaitRate(w.workCtx, len(t.job.Recipients), w.o.Idle) {
 			w.requeue(t) // the job keeps waiting without a connection
@@ -216,6 +218,7 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 		if w.conn == nil && !w.connect(ctx, a, j) {
 			return false
 		}
+		w.offeredAt = w.o.Now()
 		x := w.transact(ctx, a, reused)
 		a.stage = delegation.Transaction
 		if a.unsent {
@@ -255,7 +258,7 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 func (w *worker) finish(ctx context.Context, a *Attempt, j *window.Job, x *transaction, step failover.Step) {
 	if !a.unsent {
 		w.updateSiteHealth(x)
-		w.slowDown(a, &x.widest)
+		w.adjustPace(a, x, w.offeredAt)
 	}
 	if x.try.Fault == failover.Dropped {
 		a.failed = a.peerKeys(a.Host, a.IP)

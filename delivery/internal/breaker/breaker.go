@@ -336,6 +336,12 @@ func (g *group) limitSender(f *failure, r *Result, now time.Time) {
 	if r.Class.Meaning != providers.Quota && now.Sub(l.since) < lastingLimit {
 		return
 	}
+	if l.reply.Code == 0 { // mail that was released before the limit was met again must wait too
+		g.credit = 0
+		for _, other := range g.waiters {
+			other.due = other.due && other.sender != f.sender
+		}
+	}
 	r.Class.Scope = providers.ScopeSender
 	r.Class.Action = providers.Wait
 	l.reply = r.Reply

@@ -106,6 +106,8 @@ type group struct {
 	suspected, calm time.Time
 	// lastFailure and lastSample are the times of the latest failure and early retry.
 	lastFailure, lastSample time.Time
+	// nextSample, unless zero, is the time of the next sample, which ScheduleSample has set.
+	nextSample time.Time
 	// released is when an early waiter was last delivered, and prompts counts the samples that other mail has caused.
 	released time.Time
 	prompts  int

@@ -68,6 +68,16 @@ func (b *Breaker) TrySoon() {
 	})
 }
 
+// ScheduleSample sets the time of the next sample of the mail that waits because of a reply about a limit. The caller
+// must limit the number of these samples, since they do not wait for the budget. b may be nil.
+func (b *Breaker) ScheduleSample(reply mail.Reply, at time.Time) {
+	b.eachGroup(func(g *group) {
+		if g.hint == hintLimit && g.code == reply.Code && g.enhanced == reply.Enhanced {
+			g.nextSample = at
+		}
+	})
+}
+
 // RetryAll makes Poll retry all waiting recipients, because they may have a new route. b may be nil.
 func (b *Breaker) RetryAll() {
 	b.eachGroup(func(g *group) {
@@ -240,6 +250,9 @@ func (b *Breaker) chooseLocked(g *group, now time.Time) (chosen []*failure) {
 	}
 	count := min(g.credit, maxRetries)
 	sampling := count == 0 && b.budget.allows(now) && now.Sub(g.lastSample) >= g.sampleSpacing(a, now)
+	if !g.nextSample.IsZero() {
+		sampling = count == 0 && !now.Before(g.nextSample)
+	}
 	if sampling {
 		count = 1
 	}
@@ -253,6 +266,7 @@ func (b *Breaker) chooseLocked(g *group, now time.Time) (chosen []*failure) {
 			chosen = append(chosen, siblings[:min(len(siblings), maxSampleRecipients-1)]...)
 		}
 		g.lastSample = now
+		g.nextSample = time.Time{}
 		if sampling {
 			b.budget.spend(now)
 		}
