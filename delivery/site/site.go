@@ -338,7 +338,7 @@ func (s *Site) begin(probe bool) bool {
 	if allow != nil {
 		allow.signalDemand()
 	}
-	if s.active >= limit || (!probe && now.Before(s.backoffEndLocked())) {
+	if s.active >= limit || (!probe && (now.Before(s.backoffEndLocked()) || s.isAheadOfPaceLocked(now))) {
 		return false
 	}
 	if allow != nil {
