@@ -99,7 +99,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 func (d *Deliverer) sampleHost(announcement string) {
 	announcement, free := strings.CutPrefix(announcement, worker.FreeConnectionsPrefix)
 	host, domain, oneDomain := strings.Cut(announcement, " ")
-	for _, s := range d.sites.All() {
+	for _, s := range d.sites.Matching(map[string]bool{strings.ToLower(host): true}) {
 		if !slices.ContainsFunc(s.Hosts(), func(h route.Host) bool { return strings.EqualFold(h.Name, host) }) {
 			continue
 		}

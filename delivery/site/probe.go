@@ -35,7 +35,7 @@ type probeKey struct{}
 // Resume clears the backoff and failure counts of all destinations whose lowercase key or host name is in
 // hosts, so that they are tried immediately.
 func (s *Set) Resume(hosts map[string]bool) {
-	for _, one := range s.All() {
+	for _, one := range s.Matching(hosts) {
 		one.resume(hosts)
 	}
 }
