@@ -125,7 +125,7 @@ func (t *Transport) awaitTurn(peer raft.ServerID, args *raft.AppendEntriesReques
 		case <-time.After(wait):
 		case <-ended:
 		case <-t.done:
-			return raft.ErrTransportShutdown
+			return errmark.With(raft.ErrTransportShutdown, net.ErrClosed) // routine, like errTermEnded
 		}
 		if t.o.Term() > args.Term {
 			return errTermEnded
