@@ -13,12 +13,8 @@ import (
 	"quorumta/node/rollout"
 )
 
-// checkHost returns an error if this machine lacks the user or the shared ports of the configuration at path.
-func (n *node) checkHost(path string) error {
-	next, err := config.Load(path, n.file.Node)
-	if err != nil {
-		return err
-	}
+// checkHost returns an error if this machine lacks the user or the shared ports of a configuration.
+func (n *node) checkHost(next *config.File) error {
 	open := &config.File{Listeners: n.listeners.Load().all(), Web: n.file.Web, API: n.file.API}
 	return errors.Join(append(hazard.Unavailable(next, open), checkUserExists(next))...)
 }

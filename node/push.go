@@ -21,6 +21,7 @@ import (
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/audit"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/internal/gate"
@@ -144,9 +145,14 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 	path := q.Path
 	var out bytes.Buffer
 	var defects rollout.Defects
-	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.file.Node, Force: true}, &out, n.pushes.gate.LoadRunning, n.judgeVersion(q, &defects))
+	var next *config.File
+	judge := func(f *config.File, found []diagnostic.Finding) []diagnostic.Finding {
+		next = f
+		return n.judgeVersion(q, &defects)(f, found)
+	}
+	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.file.Node, Force: true}, &out, n.pushes.gate.LoadRunning, judge)
 	if err == nil {
-		err = n.checkHost(path)
+		err = n.checkHost(next)
 	}
 	if err != nil && !errors.Is(err, ErrPrinted) {
 		fmt.Fprintln(&out, err)
@@ -156,19 +162,9 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 	}
 	found := rollout.Findings{Said: out.String(), Wrong: err != nil, Defects: defects}
 	if err == nil && rules.NoMailReason(n.running.Load()) == "" { // the file may already have the change
-		found.Stops = noMailReason(path, n.file.Node)
+		found.Stops = rules.NoMailReason(next)
 	}
 	return found
-}
-
-// noMailReason returns why the configuration at path would accept no mail. It returns "" if it accepts
-// some or cannot be loaded.
-func noMailReason(path, node string) string {
-	f, err := config.Load(path, node)
-	if err != nil {
-		return ""
-	}
-	return rules.NoMailReason(f)
 }
 
 // reloadRequest asks for a reload. text, if not nil, replaces the file, and done receives the result.

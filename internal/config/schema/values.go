@@ -81,7 +81,9 @@ func rewrite(x reflect.Value, at Value, f func(Value) string) (changed bool) {
 		return !x.IsNil() && rewrite(x.Elem(), at, f)
 	case reflect.Struct:
 		for _, k := range at.Key.Keys {
-			changed = rewrite(x.FieldByIndex(k.field.Index), Value{Key: k, Path: strict.Join(at.Path, k.Name), section: x}, f) || changed
+			if field := x.FieldByIndex(k.field.Index); mayHoldStrings(field) { // building the path is slow
+				changed = rewrite(field, Value{Key: k, Path: strict.Join(at.Path, k.Name), section: x}, f) || changed
+			}
 		}
 	case reflect.Slice:
 		for i := range x.Len() {
@@ -102,4 +104,13 @@ func rewrite(x reflect.Value, at Value, f func(Value) string) (changed bool) {
 		}
 	}
 	return changed
+}
+
+// mayHoldStrings reports false if rewrite would find no string in x.
+func mayHoldStrings(x reflect.Value) bool {
+	switch x.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map:
+		return !x.IsNil()
+	}
+	return x.Kind() == reflect.String || x.Kind() == reflect.Struct
 }
