@@ -234,7 +234,7 @@ func (p *preparation) newJob() window.Job {
 	a := &p.m.Accepted
 	job := window.Job{
 		Key: p.key, Application: a.Owner(), Sender: a.Envelope.From.String(), Priority: a.Envelope.Priority, Accepted: p.m.At,
-		Deadline: p.deadline, Routed: window.Routed{Span: p.span, At: time.Now()}, Suspicion: p.suspicion,
+		Deadline: p.deadline, Routed: window.Routed{Span: p.span, At: time.Now()}, Suspicion: p.suspicion, SizeBytes: a.Size,
 	}
 	if p.session != nil {
 		job.Session = p.session

@@ -23,9 +23,9 @@ type Admission uint8
 
 // Admission values.
 const (
-	// Denied means that a limit forbids the connection, or that it would not raise throughput.
+	// Denied means that a limit forbids the connection, or that the path is full.
 	Denied Admission = iota
-	// Paced means that the node's uplink has no room for the connection yet.
+	// Paced means that the connection is not known to raise throughput yet.
 	Paced
 	// Admitted means that a slot has been acquired, which ReleaseSlot releases.
 	Admitted
@@ -45,7 +45,7 @@ func (s *Site) Admit(b Backlog) Admission {
 			return Denied
 		}
 	case working >= s.set.o.Concurrency && !s.scaling.allows(working, b.Jobs, s.set.o.Now()):
-		return Denied
+		return Paced
 	case !s.path.CanAfford(b.SizeBytes):
 		return Paced
 	}

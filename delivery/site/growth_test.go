@@ -259,6 +259,22 @@ func TestBriefPeakAddsNoConnections(t *testing.T) {
 	})
 }
 
+func TestHopThatBecomesSlowGetsConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := (&burst{nodes: 1, destinations: 1, earlier: warm}).newQueues()[0]
+		done := s.WatchTransaction()
+		time.Sleep(time.Millisecond)
+		done(true)
+		for s.Admit(Backlog{Jobs: 10}) == Admitted {
+			defer s.WatchTransaction()(false)
+		}
+		time.Sleep(time.Second / 4)
+		if s.Admit(Backlog{Jobs: 10}) != Admitted {
+			t.Error("mail waits for connections on which the hop is silent")
+		}
+	})
+}
+
 func TestSmallMessageOvertakesLongTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := burst{mbits: 2, queue: time.Second / 2, nodes: 1, destinations: 1, messages: 10, sizeBytes: 20e6}

@@ -31,6 +31,8 @@ type scaling struct {
 	// running counts the transactions in progress, and duration is the moving average of those that have delivered mail.
 	running  int
 	duration time.Duration
+	// progressAt is when a transaction last ended, or began after an idle period.
+	progressAt time.Time
 	// fit relates the logarithms of the two, since the destination was last idle.
 	fit lineFit
 	// ceiling is the number of connections at which the hop was found saturated, or 0. From retestAt, a quarter more are
@@ -42,21 +44,23 @@ type scaling struct {
 }
 
 // begin records the start of a transaction, and returns how many are in progress.
-func (s *scaling) begin() int {
+func (s *scaling) begin(now time.Time) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running == 0 {
 		s.fit = lineFit{}
+		s.progressAt = now
 	}
 	s.running++
 	return s.running
 }
 
 // end records the end of a transaction.
-func (s *scaling) end() {
+func (s *scaling) end(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running--
+	s.progressAt = now
 }
 
 // record adds a delivery that began as one of so many concurrent transactions. A ceiling is never below floor.
@@ -97,7 +101,8 @@ func (s *scaling) allows(open, waiting int, now time.Time) bool {
 	if ceiling > 0 && open >= ceiling {
 		return false
 	}
-	wait := s.duration * time.Duration(waiting) / time.Duration(open)
+	// The average lags behind if the hop has just become slow.
+	wait := max(s.duration, now.Sub(s.progressAt)) * time.Duration(waiting) / time.Duration(open)
 	return s.duration == 0 || wait >= backlogTime || waiting >= backlogPerConnection*open
 }
 

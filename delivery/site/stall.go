@@ -10,7 +10,7 @@ const stalledAfter = 10 * time.Second
 // all. The limits of rules, of the hop and of a full path still apply.
 func (s *Site) WatchTransaction() (done func(delivered bool)) {
 	began := s.set.o.Now()
-	concurrent := s.scaling.begin()
+	concurrent := s.scaling.begin(began)
 	var timer *time.Timer
 	if s.UsesBreaker() {
 		timer = time.AfterFunc(stalledAfter, func() { s.stalled.Add(1) })
@@ -19,9 +19,9 @@ func (s *Site) WatchTransaction() (done func(delivered bool)) {
 		if timer != nil && !timer.Stop() {
 			s.stalled.Add(-1)
 		}
-		s.scaling.end()
+		now := s.set.o.Now()
+		s.scaling.end(now)
 		if delivered {
-			now := s.set.o.Now()
 			s.scaling.record(concurrent, s.set.o.Concurrency, now.Sub(began), now)
 		}
 	}

@@ -34,6 +34,8 @@ type Job struct {
 	Sender      string
 	Mailing     bool
 	Priority    mail.Priority
+	// SizeBytes is the size of the message.
+	SizeBytes int64
 	// Accepted is when the message was accepted. It lets new mail overtake a backlog.
 	Accepted time.Time
 	// Due is when the recipients became due. It locates the message in the due index if the job is dropped.
@@ -89,6 +91,7 @@ type DestinationQueue struct {
 	idle []chan *Job
 	// workers counts the queue's workers, including idle ones.
 	workers int
+	growth  growth
 	// dropped is set if jobs did not fit. A sweep of the index will find them.
 	dropped bool
 	// gaps records where those jobs are.

@@ -186,6 +186,7 @@ func (w *Window) assignLocked(j *Job, s *site.Site) *DestinationQueue {
 		w.destQueues[s.Key()] = dq
 	}
 	j.Lane = dq
+	dq.growth.recordArrival(j.SizeBytes)
 	j.arrived = w.now()
 	dq.divertible = dq.divertible || j.WaysOut != nil
 	dq.queue.setRecoveryTime(s.RecoveredAt())
@@ -213,7 +214,7 @@ func (w *Window) acquireWorkerLocked(dq *DestinationQueue) bool {
 	}
 	limit := w.limits.maxWorkers()
 	limit -= limit * kept / 16
-	if w.closed || w.workers >= limit || !dq.Site.AcquireSlot() {
+	if w.closed || w.workers >= limit || !dq.acquireSlot() {
 		return false
 	}
 	w.workers++
@@ -221,8 +222,8 @@ func (w *Window) acquireWorkerLocked(dq *DestinationQueue) bool {
 	return true
 }
 
-// AcquireWorkers acquires a worker slot for each queue that has waiting jobs and may have another worker, and returns
-// those queues.
+// AcquireWorkers acquires worker slots for the queues that have waiting jobs and may have more workers, and returns
+// the queue of each slot.
 func (w *Window) AcquireWorkers() []*DestinationQueue {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -233,7 +234,7 @@ func (w *Window) AcquireWorkers() []*DestinationQueue {
 		dq.publishDemand()
 		switch {
 		case dq.queue.len() > 0:
-			if w.acquireWorkerLocked(dq) {
+			for n := dq.workersWanted(); n > 0 && w.acquireWorkerLocked(dq); n-- {
 				list = append(list, dq)
 			}
 		case dq.workers == 0 && !dq.dropped:
