@@ -16,6 +16,10 @@ import (
 // sessions with a slow server that keeps its window closed, and those on a path that is merely full.
 const stallTimeout = 30 * time.Second
 
+// The kernel doubles the pause between retransmissions up to two minutes, so a connection that has had bad luck on a
+// full path would stay silent long after the path has cleared. Since Linux 6.15, an option limits the pause.
+const maxRetransmitPause = 15 * time.Second
+
 // errStalled is the timeout error of an aborted session.
 var errStalled = fmt.Errorf("the host does not acknowledge our packets; check the firewall and the path MTU: %w", os.ErrDeadlineExceeded)
 
@@ -32,6 +36,9 @@ func (s *socket) watch(path *uplink.Path, timeout time.Duration) {
 	if _, isTCP := s.Conn.(*net.TCPConn); !isTCP || s.raw == nil {
 		return
 	}
+	_ = s.raw.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MAX_MS, int(maxRetransmitPause.Milliseconds())) // older kernels lack it
+	})
 	remote, _ := s.RemoteAddr().(*net.TCPAddr)
 	s.flow = path.Watch(s, remote.AddrPort().Addr(), timeout)
 }

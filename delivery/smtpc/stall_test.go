@@ -52,6 +52,20 @@ func TestLostPacketsAbortTheSession(t *testing.T) {
 	}
 }
 
+func TestRetransmissionPauseIsLimited(t *testing.T) {
+	client, _ := watchedPair(t)
+	var millis int
+	var optionErr error
+	if err := client.raw.Control(func(fd uintptr) {
+		millis, optionErr = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MAX_MS)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(optionErr, unix.ENOPROTOOPT) && millis != 15_000 { // older kernels lack the option
+		t.Errorf("the longest pause is %d ms (%v), want 15 s", millis, optionErr)
+	}
+}
+
 func TestClosedWindowIsNoStall(t *testing.T) {
 	client, _ := watchedPair(t)
 	_ = client.SetDeadline(time.Now().Add(2500 * time.Millisecond))

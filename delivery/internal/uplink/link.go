@@ -11,14 +11,13 @@ import (
 // sampleInterval is the time between two samples of the open connections.
 const sampleInterval = 250 * time.Millisecond
 
-// A link is full at linkFull, and closes connections at linkOverloaded. Each path contributes at most pathShare, so that
-// one or two slow destinations cannot hold up the others.
-var (
-	linkFull       = load{queued: 5.5, starving: 4.5}
-	linkOverloaded = load{queued: 16, starving: 8}
+// These are the loads at which a link is full, and at which it closes connections. Each path contributes at most
+// pathShare, so that one or two slow destinations cannot hold up the others.
+const (
+	linkFullQueued, linkFullStarving = 5.5, 4.5
+	linkShedQueued, linkShedStarving = 16, 8
+	pathShare                        = 2
 )
-
-const pathShare = 2
 
 // Congestion shows only after connections have begun to send. A new connection therefore costs credit: the size of its
 // message, in bytes. Credit comes from acknowledged bytes, and also from the passing of time unless the link is full.
@@ -136,7 +135,7 @@ func (l *Link) update(samples map[*Flow]Sample, now time.Time) (lost []*Flow) {
 // ageLocked decides whether the link is full, and reduces the weight of past observations.
 func (l *Link) ageLocked(now time.Time) {
 	// If most bytes pass freely, the congested connections have slow destinations.
-	full := l.load.reaches(linkFull) && l.congestedBytes > l.clearBytes
+	full := l.load.reaches(linkFullQueued, linkFullStarving) && l.congestedBytes > l.clearBytes
 	if full && !l.full {
 		l.credit = min(l.credit, 0)
 	}

@@ -8,6 +8,8 @@ const decay = 0.9
 const (
 	queuedLoss   = 0.05
 	starvingLoss = 0.12
+	// severeLoss arises when several nodes each fill the same line.
+	severeLoss = 0.2
 )
 
 // loss counts recent segments.
@@ -50,9 +52,9 @@ func smooth(average, current float64) float64 {
 	return average + (current-average)/5
 }
 
-// reaches reports whether either number has reached that of limit.
-func (l *load) reaches(limit load) bool {
-	return l.queued >= limit.queued || l.starving >= limit.starving
+// reaches reports whether either number has reached its limit.
+func (l *load) reaches(queued, starving float64) bool {
+	return l.queued >= queued || l.starving >= starving
 }
 
 // shed removes one connection from the average, so that not all of them are closed before the next sample.

@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// A path is full at pathFull, which takes enough connections to keep a bottleneck busy while some wait for replies.
-// It closes connections once more than pathOverloaded are starving.
-var pathFull = load{queued: 3.5, starving: 1.5}
-
-const pathOverloaded = 6.5
+const (
+	// A path is full at this load, which is enough to keep a bottleneck busy while some connections wait for replies.
+	pathFullQueued, pathFullStarving = 3.5, 1.5
+	// It closes connections once more than pathShedStarving are starving, or more than pathFullQueued at severeLoss.
+	pathShedStarving = 6.5
+)
 
 const (
 	// shedInterval is the least time between two connections that a path closes, so that the effect can be measured.
@@ -69,7 +70,7 @@ func (p *Path) IsFull() bool {
 	defer p.link.mu.Unlock()
 	now := time.Now()
 	replaced := int(now.Sub(p.congestedAt) / evidenceTTL)
-	return p.load.reaches(pathFull) || (now.Sub(p.shedAt) < shedTTL && p.flows >= p.kept+replaced)
+	return p.load.reaches(pathFullQueued, pathFullStarving) || (now.Sub(p.shedAt) < shedTTL && p.flows >= p.kept+replaced)
 }
 
 // IsCongested reports whether a connection has just been slowed by a path that still delivers packets.
@@ -119,8 +120,9 @@ func (p *Path) Shed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	linkSheds := l.full && l.load.reaches(linkOverloaded) && isFresh(p.congestedAt, now)
-	if (p.load.starving <= pathOverloaded && !linkSheds) || now.Sub(p.shedAt) < shedInterval {
+	linkSheds := l.full && l.load.reaches(linkShedQueued, linkShedStarving) && isFresh(p.congestedAt, now)
+	pathSheds := p.load.starving > pathShedStarving || (p.load.starving > pathFullQueued && p.loss.exceeds(severeLoss))
+	if (!pathSheds && !linkSheds) || now.Sub(p.shedAt) < shedInterval {
 		return false
 	}
 	p.shedAt = now
