@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/system/crlf"
 	"quorumta/mail"
 )
 
@@ -80,10 +81,10 @@ func (c *Conn) resyncBeforeBDAT(m *transport.Message) error {
 // LAST in place of the final dot.
 func (c *Conn) sendBDAT(m *transport.Message, content io.Reader, res *transport.Result) error {
 	w := chunkWriter{c: c, buf: make([]byte, chunkOffset, chunkOffset+chunkSize)}
-	out := lineWriter{w: &w}
+	out := crlf.Writer{W: &w}
 	span := c.startStep("smtp.content")
 	var err error
-	res.Sent, err = out.copyFrom(content, c.contentBuffer())
+	res.Sent, err = copyContent(&out, content, c.contentBuffer())
 	if err == nil {
 		err = w.finish()
 	}

@@ -10,14 +10,16 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"quorumta/internal/system/crlf"
 )
 
 func stuffed(t *testing.T, r io.Reader) string {
 	t.Helper()
 	var out bytes.Buffer
 	w := bufio.NewWriter(&out)
-	s := lineWriter{w: w, dots: true}
-	if _, err := s.copyFrom(r, make([]byte, 64)); err != nil {
+	s := crlf.Writer{W: w, StuffDots: true}
+	if _, err := copyContent(&s, r, make([]byte, 64)); err != nil {
 		t.Fatal(err)
 	}
 	_ = w.Flush()
@@ -90,8 +92,8 @@ func BenchmarkStuffing(b *testing.B) {
 			b.SetBytes(int64(len(content)))
 			start := cpuTime()
 			for b.Loop() {
-				s := lineWriter{w: bufio.NewWriterSize(io.Discard, blockSize), dots: true}
-				if _, err := s.copyFrom(bytes.NewReader(content), buf); err != nil {
+				s := crlf.Writer{W: bufio.NewWriterSize(io.Discard, blockSize), StuffDots: true}
+				if _, err := copyContent(&s, bytes.NewReader(content), buf); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/system/crlf"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 )
@@ -262,7 +263,7 @@ func (c *Conn) timeoutFor(p transport.Phase) time.Duration {
 // dot.
 func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.Result) error {
 	var err error
-	out := lineWriter{w: c.w, dots: true}
+	out := crlf.Writer{W: c.w, StuffDots: true}
 	span := c.startStep("smtp.content")
 	c.transcript.beginConfidential("[content withheld]")
 	buf := c.contentBuffer()
@@ -270,7 +271,7 @@ func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.
 		buf = make([]byte, min(m.Size, burstSize)) // not kept, because the connection may become idle
 	}
 	c.interruptible = true
-	res.Sent, err = out.copyFrom(content, buf)
+	res.Sent, err = copyContent(&out, content, buf)
 	c.interruptible = false
 	endStep(span, mail.Reply{}, err)
 	switch {

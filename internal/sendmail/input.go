@@ -3,6 +3,7 @@ package sendmail
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"regexp"
@@ -111,24 +112,42 @@ func (in *input) Read(p []byte) (int, error) {
 	if in.ignoreDots {
 		return in.r.Read(p)
 	}
-	for n := range p {
-		if in.done {
-			return n, io.EOF
-		}
-		c, err := in.r.ReadByte()
-		if err == nil && !in.midLine && c == '.' {
-			in.done, err = in.atLineEnd()
-		}
-		if err != nil {
-			return n, err
-		}
-		if in.done {
-			return n, io.EOF
-		}
-		p[n] = c
-		in.midLine = c != '\r' && c != '\n'
+	if in.done {
+		return 0, io.EOF
 	}
-	return len(p), nil
+	if _, err := in.r.Peek(1); err != nil || len(p) == 0 {
+		return 0, err
+	}
+	text, _ := in.r.Peek(min(len(p), in.r.Buffered())) // buffered input cannot fail
+	n := copy(p, text[:readableLen(text, !in.midLine)])
+	if _, err := in.r.Discard(n); err != nil {
+		return 0, err
+	}
+	if !in.midLine && p[0] == '.' {
+		var err error
+		if in.done, err = in.atLineEnd(); err != nil || in.done {
+			return 0, cmp.Or(err, io.EOF)
+		}
+	}
+	in.midLine = p[n-1] != '\r' && p[n-1] != '\n'
+	return n, nil
+}
+
+// readableLen returns how much of text can be read at once: a dot that starts a line, or else everything before the
+// next line that starts with a dot.
+func readableLen(text []byte, atLineStart bool) int {
+	if atLineStart && text[0] == '.' {
+		return 1
+	}
+	for at := 1; ; at++ {
+		i := bytes.IndexByte(text[at:], '.')
+		if i < 0 {
+			return len(text)
+		}
+		if at += i; text[at-1] == '\r' || text[at-1] == '\n' {
+			return at
+		}
+	}
 }
 
 // atLineEnd reports whether the next input is a line ending or the end of input. It does not read beyond the line

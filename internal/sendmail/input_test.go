@@ -62,3 +62,11 @@ func TestBinaryInputIsEncodedOrRefused(t *testing.T) {
 		t.Errorf("a lone dot in the data gave %q, %v; want the advice to use -i", got, err)
 	}
 }
+
+// Only a dot that is alone on its line ends the message, wherever the buffers end.
+func TestDotsInLongInput(t *testing.T) {
+	body := strings.Repeat("a.b.\r\n..\r\n.c\r\n", 100_000)
+	if got, err := readContent(t, strings.NewReader("Subject: x\r\n\r\n"+body+".\r\nrest")); err != nil || got != "Subject: x\r\n\r\n"+body {
+		t.Errorf("got %d bytes, %v, want the body of %d bytes unchanged", len(got), err, len(body))
+	}
+}

@@ -64,9 +64,11 @@ func (c *Call) ReadMessage(r io.Reader, caller Account, now time.Time) (*submit.
 
 // removeAddresses returns all without the addresses in others, comparing them in folded form.
 func removeAddresses(all, others []string) []string {
-	return slices.DeleteFunc(all, func(a string) bool {
-		return slices.ContainsFunc(others, func(b string) bool { return mail.Fold(a) == mail.Fold(b) })
-	})
+	removed := map[string]bool{}
+	for _, a := range others {
+		removed[mail.Fold(a)] = true
+	}
+	return slices.DeleteFunc(all, func(a string) bool { return removed[mail.Fold(a)] })
 }
 
 // Recipients returns the addresses in the command's arguments.
@@ -119,7 +121,7 @@ func parseAddressList(list string) []string {
 		all = append(all, m.Address(list))
 	}
 	for _, m := range header.UnqualifiedMailboxes(list) {
-		all = append(all, strings.NewReplacer("\r\n", "").Replace(list[m.AddrStart:m.AddrEnd]))
+		all = append(all, strings.ReplaceAll(list[m.AddrStart:m.AddrEnd], "\r\n", ""))
 	}
 	return all
 }

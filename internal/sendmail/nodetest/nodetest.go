@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -25,7 +26,11 @@ type Node struct {
 
 	mu    sync.Mutex
 	mails []Mail
+	rcpts atomic.Int64
 }
+
+// RcptCommands returns the number of RCPT commands so far.
+func (n *Node) RcptCommands() int { return int(n.rcpts.Load()) }
 
 // Mail is an accepted message. From and To are the command arguments, including parameters.
 type Mail struct {
@@ -89,6 +94,7 @@ func (n *Node) Serve(conn net.Conn) {
 		case "MAIL":
 			m, reply = Mail{From: strings.TrimPrefix(rest, "FROM:")}, "250 2.1.0 Ok"
 		case "RCPT":
+			n.rcpts.Add(1)
 			if reply = n.rcptReply(strings.TrimPrefix(rest, "TO:"), len(m.To)); reply[0] == '2' {
 				m.To = append(m.To, strings.TrimPrefix(rest, "TO:"))
 			}

@@ -24,8 +24,12 @@ func (t *transfer) applyListenerSettings(s *session, host string, total *Result)
 		return nil
 	}
 	if slices.Contains(settings, submission.RemoveArguments) {
+		arguments := map[string]bool{}
+		for _, a := range call.Arguments {
+			arguments[mail.Fold(a)] = true
+		}
 		t.remaining = slices.DeleteFunc(t.remaining, func(r recipient) bool {
-			named := slices.ContainsFunc(call.Arguments, func(a string) bool { return mail.Fold(a) == mail.Fold(r.original) })
+			named := arguments[mail.Fold(r.original)]
 			if named {
 				total.Removed++
 			}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/system/crlf"
 	"quorumta/mail"
 )
 
@@ -241,11 +242,7 @@ func (s *session) sendData(c *content) (mail.Reply, error) {
 	if replies[0].Code != 354 {
 		return replies[0], nil
 	}
-	w := s.text.DotWriter()
-	if _, err := io.Copy(w, bufio.NewReaderSize(c.reader(), 32<<10)); err != nil {
-		return mail.Reply{}, err
-	}
-	if err := w.Close(); err != nil {
+	if err := crlf.WriteData(s.text.W, bufio.NewReaderSize(c.reader(), 32<<10)); err != nil {
 		return mail.Reply{}, err
 	}
 	return s.readReply()

@@ -141,6 +141,8 @@ type transfer struct {
 	from      mail.Address
 	content   *content
 	remaining []recipient
+	// finished holds the recipients that have a final reply, in their original form.
+	finished map[string]bool
 }
 
 // submitTo submits the message to one node. The error explains why some recipients remain.
@@ -199,11 +201,8 @@ func (r *Result) addUnconfirmed(recipients []recipient) {
 // runTransaction runs one SMTP transaction and returns the recipients that exceeded the node's limit. The
 // error explains why any others remain.
 func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (deferred []recipient, cause error) {
-	commands := []string{s.mailCommand(t.m, t.from, t.content)}
-	for _, r := range todo {
-		commands = append(commands, s.rcptCommand(t.m, r.address))
-	}
-	replies, err := s.runCommands(commands...)
+	defer t.dropFinished()
+	replies, err := t.sendEnvelope(s, todo)
 	if err != nil {
 		s.broken = true
 		return nil, err
@@ -216,7 +215,7 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 		switch {
 		case reply.Positive():
 			accepted = append(accepted, todo[i])
-		case reply.Enhanced == "4.5.3" && len(accepted) > 0:
+		case isOverLimit(reply) && len(accepted) > 0:
 			deferred = append(deferred, todo[i])
 		default:
 			if err := t.recordReply(todo[i:i+1], reply, total); err != nil {
@@ -224,6 +223,7 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 			}
 		}
 	}
+	deferred = append(deferred, todo[len(replies)-1:]...)
 	if len(accepted) == 0 {
 		_, err := s.runCommands("RSET")
 		s.broken = err != nil
@@ -238,28 +238,56 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 	return deferred, errors.Join(cause, t.recordReply(accepted, reply, total))
 }
 
+// sendEnvelope sends MAIL and the RCPT commands, and returns their replies. It omits the rest of the recipients once
+// the transaction is full, because every further transaction would offer all of them again.
+func (t *transfer) sendEnvelope(s *session, todo []recipient) (replies []mail.Reply, err error) {
+	commands := []string{s.mailCommand(t.m, t.from, t.content)}
+	accepted := false
+	for batch := range slices.Chunk(todo, maxPipelined-1) {
+		for _, r := range batch {
+			commands = append(commands, s.rcptCommand(t.m, r.address))
+		}
+		latest, err := s.runCommands(commands...)
+		if err != nil {
+			return nil, err
+		}
+		commands = nil
+		replies = append(replies, latest...)
+		latest = latest[len(latest)-len(batch):]
+		accepted = accepted || slices.ContainsFunc(latest, mail.Reply.Positive)
+		full := accepted && !slices.ContainsFunc(latest, func(r mail.Reply) bool { return !isOverLimit(r) })
+		if full || !replies[0].Positive() {
+			break
+		}
+	}
+	return replies, nil
+}
+
+// isOverLimit reports whether a reply to RCPT asks for another transaction (RFC 5321, section 4.5.3.1.10).
+func isOverLimit(r mail.Reply) bool { return r.Enhanced == "4.5.3" }
+
+// dropFinished removes the recipients that have a final reply from t.remaining.
+func (t *transfer) dropFinished() {
+	t.remaining = slices.DeleteFunc(slices.Clone(t.remaining), func(r recipient) bool { return t.finished[r.original] })
+}
+
 // recordReply moves recipients to total.Taken or total.Refused according to the reply. A temporary failure
 // leaves them pending and is returned as an error.
 func (t *transfer) recordReply(recipients []recipient, reply mail.Reply, total *Result) error {
 	if !reply.Positive() && !reply.Permanent() {
 		return replyError{reply}
 	}
-	done := map[string]bool{}
+	if t.finished == nil {
+		t.finished = map[string]bool{}
+	}
 	for _, r := range recipients {
-		done[r.original] = true
+		t.finished[r.original] = true
 		if reply.Positive() {
 			total.Accepted = append(total.Accepted, r.original)
 		} else {
 			total.Refused = append(total.Refused, Refused{r.original, reply})
 		}
 	}
-	var left []recipient
-	for _, r := range t.remaining {
-		if !done[r.original] {
-			left = append(left, r)
-		}
-	}
-	t.remaining = left
 	return nil
 }
 

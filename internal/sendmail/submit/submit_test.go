@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -198,5 +199,22 @@ func TestSessionEndsAfterAnUnreadableReply(t *testing.T) {
 	r, err := s.Send(t.Context(), m)
 	if err != nil || !slices.Equal(r.Remaining, m.To) {
 		t.Errorf("Send() = %+v, %v; want both recipients to remain", r, err)
+	}
+}
+
+// Recipients beyond the node's limit are not offered again in every transaction.
+func TestManyRecipientsAreOfferedAboutOnce(t *testing.T) {
+	n := &nodetest.Node{MaxRecipients: 500}
+	var to []string
+	for i := range 5000 {
+		to = append(to, "r"+strconv.Itoa(i)+"@x.example")
+	}
+	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, n)}}
+	got, err := s.Send(t.Context(), newMessage(short, slices.Concat(to, []string{"no@x.example", "later@x.example"})...))
+	if err != nil || !slices.Equal(got.Accepted, to) || len(got.Refused) != 1 || !slices.Equal(got.Remaining, []string{"later@x.example"}) {
+		t.Fatalf("Send() accepted %d, rejected %v and left %d, %v; want 5000, 1 and 1", len(got.Accepted), got.Refused, len(got.Remaining), err)
+	}
+	if len(n.Mails()) != 10 || n.RcptCommands() > 7000 {
+		t.Errorf("%d transactions took %d RCPT commands, want 10 and at most 7000", len(n.Mails()), n.RcptCommands())
 	}
 }
