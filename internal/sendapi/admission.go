@@ -3,8 +3,10 @@ package sendapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -171,4 +173,30 @@ func (a *admission) spoolBody(from io.Reader, s *share, to *spool.File) (size in
 			part = make([]byte, smallRequest)
 		}
 	}
+}
+
+// detachBody takes the body of a large, plain JSON request that admit has spooled, and leaves an empty object in its
+// place. Connect would read it into a growing buffer, which takes up to four times its size. detachBody returns nil for
+// other requests.
+func detachBody(r *http.Request) *io.LimitedReader {
+	isJSON := strings.HasPrefix(strings.ToLower(r.Header.Get("Content-Type")), "application/json")
+	if !isSendPath(r.URL.Path) || !isJSON || isCompressed(r) || r.ContentLength <= smallRequest {
+		return nil
+	}
+	body := &io.LimitedReader{R: r.Body, N: r.ContentLength}
+	r.Body = io.NopCloser(strings.NewReader("{}"))
+	return body
+}
+
+// readDetached decodes a body that detachBody has returned, unless it is nil.
+func (r *request[Q]) readDetached(body *io.LimitedReader) {
+	if body == nil {
+		return
+	}
+	text := make([]byte, body.N)
+	if _, err := io.ReadFull(body, text); err != nil {
+		r.err = fmt.Errorf("cannot read the spooled request: %w", err)
+		return
+	}
+	r.ReadJSON(text)
 }

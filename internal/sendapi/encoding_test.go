@@ -43,7 +43,11 @@ func TestValuesInLinksAreEscaped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.ReplaceAll(string(p.content[0]), "\r\n ", " "); !strings.Contains(got, ": "+want+"\r\n") {
+		var content strings.Builder
+		if _, err := p.content.WriteTo(&content); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.ReplaceAll(content.String(), "\r\n ", " "); !strings.Contains(got, ": "+want+"\r\n") {
 			t.Errorf("%s gives\n%s\nwant %s", text, got, want)
 		}
 	}

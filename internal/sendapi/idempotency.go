@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -78,17 +80,55 @@ func (sent *Sent) markRepeated(original *event.Accepted) {
 }
 
 // contentHash returns the SHA-256 of the request's JSON without its idempotency key. The hash is
-// stored with the message, so the encoding must not change. The bodies are hashed in pieces,
-// because escaping can make them six times as long.
+// stored with the message, so the encoding must not change. The bodies and attachments are hashed in
+// pieces, because they are large, and escaping can make a body six times as long.
 func (q *Send) contentHash() (event.Key, error) {
 	head, err1 := json.Marshal(Send{From: q.From, To: q.To, Cc: q.Cc, Bcc: q.Bcc, ReplyTo: q.ReplyTo, Subject: q.Subject})
-	tail, err2 := json.Marshal(Send{Attachments: q.Attachments, Headers: q.Headers, Raw: q.Raw, Tags: q.Tags, SendAt: q.SendAt})
+	headers, err2 := json.Marshal(Send{Headers: q.Headers})
+	tail, err3 := json.Marshal(Send{Tags: q.Tags, SendAt: q.SendAt})
+	emptyHead := []byte(`{"from":"","to":null`)
 	h := sha256.New()
 	h.Write(bytes.TrimSuffix(head, []byte("}")))
 	writeStringField(h, "text", q.Text)
 	writeStringField(h, "html", q.HTML)
-	h.Write(bytes.TrimPrefix(tail, []byte(`{"from":"","to":null`)))
-	return event.Key(h.Sum(nil)), errors.Join(err1, err2)
+	writeAttachmentsField(h, q.Attachments)
+	h.Write(bytes.TrimSuffix(bytes.TrimPrefix(headers, emptyHead), []byte("}")))
+	if len(q.Raw) > 0 {
+		_, _ = io.WriteString(h, `,"raw":`)
+		writeBytes(h, q.Raw)
+	}
+	h.Write(bytes.TrimPrefix(tail, emptyHead))
+	return event.Key(h.Sum(nil)), errors.Join(err1, err2, err3)
+}
+
+// writeAttachmentsField writes what json.Marshal writes for Send.Attachments. w must not fail.
+func writeAttachmentsField(w io.Writer, attachments []Attachment) {
+	if len(attachments) == 0 {
+		return
+	}
+	separator := `,"attachments":[`
+	for _, a := range attachments {
+		text, _ := json.Marshal(Attachment{Name: a.Name, Type: a.Type, ContentID: a.ContentID}) // strings can be encoded
+		before, after, _ := strings.Cut(string(text), `"data":null`)
+		_, _ = io.WriteString(w, separator+before+`"data":`)
+		writeBytes(w, a.Data)
+		_, _ = io.WriteString(w, after)
+		separator = ","
+	}
+	_, _ = io.WriteString(w, "]")
+}
+
+// writeBytes writes what json.Marshal writes for data. w must not fail.
+func writeBytes(w io.Writer, data []byte) {
+	if data == nil {
+		_, _ = io.WriteString(w, "null")
+		return
+	}
+	_, _ = io.WriteString(w, `"`)
+	encoder := base64.NewEncoder(base64.StdEncoding, w)
+	_, _ = encoder.Write(data)
+	_ = encoder.Close()
+	_, _ = io.WriteString(w, `"`)
 }
 
 // writeStringField writes what json.Marshal writes for a later field with omitempty. w must not fail.

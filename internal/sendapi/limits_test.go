@@ -78,7 +78,8 @@ func TestTemplates(t *testing.T) {
 func TestContentHashMatchesRequestJSON(t *testing.T) {
 	long := strings.Repeat("é<\u2028€", smallRequest)
 	for _, q := range []Send{
-		{}, {From: "a", To: []string{"b"}, Text: long}, {Raw: []byte("raw")},
+		{}, {From: "a", To: []string{"b"}, Text: long}, {Raw: []byte("raw")}, {Raw: []byte(long), Headers: map[string]string{"g": "}"}, Tags: map[string]string{"i": "j"}},
+		{Attachments: []Attachment{{Name: `"data":null`, Type: "a/b", Data: []byte(long), ContentID: "c"}, {Data: []byte{}}, {Data: []byte{1}}}},
 		{
 			From: "a", To: []string{"b"}, Cc: []string{"c"}, Bcc: []string{"d"}, ReplyTo: []string{"e"}, Subject: "s", Text: "\"\n", HTML: long,
 			Attachments: []Attachment{{Name: "f"}}, Headers: map[string]string{"g": "h"}, Tags: map[string]string{"i": "j"}, SendAt: &admin.Time{Time: time.Unix(1e9, 0)},

@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"strings"
 
+	fastjson "github.com/go-json-experiment/json/v1"
+
 	admin "quorumta/internal/admin/api"
 	"quorumta/mail"
 )
@@ -29,20 +31,21 @@ type request[Q any] struct {
 	err error
 }
 
-// ReadJSON implements admin.JSONReader. Time and memory are proportional to the size of the text.
+// ReadJSON implements admin.JSONReader. Time and memory are proportional to the size of the text. Package
+// fastjson behaves like encoding/json, but reads long strings several times as fast.
 func (r *request[Q]) ReadJSON(text []byte) {
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	if err := admin.CheckUTF8(text); err != nil {
 		r.err = Invalid(err)
 		return
 	}
-	if !json.Valid(text) {
+	if !fastjson.Valid(text) {
 		r.err = syntaxError(text)
 		return
 	}
 	err := (&checker{text: text}).value(reflect.TypeFor[Q]())
 	if err == nil {
-		if err = json.Unmarshal(text, &r.q); err != nil { // a second pass finds the value that is at fault
+		if err = fastjson.Unmarshal(text, &r.q); err != nil { // a second pass finds the value that is at fault
 			if located := (&checker{text: text, decodeLeaves: true}).value(reflect.TypeFor[Q]()); located != nil {
 				err = located
 			}
@@ -167,13 +170,14 @@ func (c *checker) scalar() []byte {
 		}
 		return c.text[start:c.pos]
 	}
-	for c.pos++; c.text[c.pos] != '"'; c.pos++ {
-		if c.text[c.pos] == '\\' {
-			c.pos++
+	for c.pos++; ; {
+		rest := c.text[c.pos:]
+		end := bytes.IndexByte(rest, '"')
+		c.pos += end + 1
+		if backslashes := end - len(bytes.TrimRight(rest[:end], `\`)); backslashes%2 == 0 {
+			return c.text[start:c.pos]
 		}
 	}
-	c.pos++
-	return c.text[start:c.pos]
 }
 
 // prefixPath prepends path to the path of a fieldError.

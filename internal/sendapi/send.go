@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	netmail "net/mail"
 	"slices"
@@ -148,36 +147,12 @@ func (q *Send) buildLazySubmission(hostname string, maxSize int64, now time.Time
 }
 
 // encodeMessage encodes l as the submission's content, and fails if it exceeds maxSize bytes.
-func (s *submission) encodeMessage(l *compose.Message, maxSize int64) error {
-	b := limitedBuffer{limit: maxSize}
-	err := l.Write(&b)
-	if b.exceeded {
-		return invalid("the encoded message exceeds the size limit; send a smaller message")
+func (s *submission) encodeMessage(l *compose.Message, maxSize int64) (err error) {
+	s.content, err = l.Encode(maxSize)
+	if errors.Is(err, compose.ErrTooLarge) {
+		return invalid("%w; send a smaller message", compose.ErrTooLarge)
 	}
-	s.content = b.pieces
 	return err
-}
-
-// limitedBuffer collects up to limit bytes. It keeps them in pieces, so that growing copies nothing.
-type limitedBuffer struct {
-	pieces   [][]byte
-	limit    int64
-	exceeded bool
-}
-
-// Write implements io.Writer.
-func (b *limitedBuffer) Write(data []byte) (int, error) {
-	if b.limit -= int64(len(data)); b.limit < 0 {
-		b.exceeded = true
-		return 0, io.ErrShortBuffer
-	}
-	last := len(b.pieces) - 1
-	if last < 0 || len(b.pieces[last])+len(data) > cap(b.pieces[last]) {
-		size := 2048 << min(len(b.pieces), 7)
-		b.pieces, last = append(b.pieces, make([]byte, 0, max(size, len(data)))), last+1
-	}
-	b.pieces[last] = append(b.pieces[last], data...)
-	return len(data), nil
 }
 
 // prepare validates q and returns its envelope and the letter to encode. Only a raw message has its content
@@ -225,7 +200,7 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *compose.Me
 	}
 	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.ASCII() }) || !allASCII(l.ReplyTo)
 	if len(q.Raw) > 0 {
-		p.content = [][]byte{q.Raw}
+		p.content = compose.Raw(q.Raw)
 		return p, l, q.checkRawOnly()
 	}
 	return p, l, q.addAttachmentsAndHeaders(l)

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -197,6 +198,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, maxBytes int64, method strin
 			var a *A
 			err := unknownKey() // the key may have been revoked during a slow upload
 			if callerOf(ctx).keyValid() {
+				q.Msg.readDetached(callerOf(ctx).body)
 				if err = q.Msg.err; err == nil {
 					a, err = f(ctx, &q.Msg.q)
 				}
@@ -265,6 +267,8 @@ type caller struct {
 	tls         *tls.ConnectionState
 	// reserved is the memory that was reserved for the request, in bytes.
 	reserved int64
+	// body is the result of detachBody.
+	body *io.LimitedReader
 	// keyValid reports whether the API key is still valid.
 	keyValid func() bool
 }
@@ -337,6 +341,7 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 			return
 		}
 		origin.reserved = adm.reservation(r)
+		origin.body = detachBody(r)
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, origin)))
 	})
 }

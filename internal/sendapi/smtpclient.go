@@ -10,6 +10,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"quorumta/internal/sendapi/compose"
+	"quorumta/internal/system/crlf"
 	"quorumta/mail"
 )
 
@@ -24,7 +26,7 @@ type submission struct {
 	from mail.Address
 	// to lists the envelope recipients.
 	to      []recipient
-	content [][]byte // in pieces
+	content *compose.Content
 	// encode, if set, produces the content once the recipients have been accepted. Until then,
 	// minSize stands in for its size.
 	encode  func() error
@@ -141,11 +143,11 @@ func (c smtpClient) transact(name string, p *submission) (string, error) {
 	if _, err := c.exchange("", 2, "EHLO %s", name); err != nil {
 		return "", err
 	}
-	size := 0
-	for _, piece := range p.content {
-		size += len(piece)
+	size := int64(p.minSize)
+	if p.content != nil {
+		size = p.content.Size()
 	}
-	parameters := fmt.Sprintf(" SIZE=%d", max(size, p.minSize))
+	parameters := fmt.Sprintf(" SIZE=%d", size)
 	if p.utf8 {
 		parameters += " SMTPUTF8"
 	}
@@ -168,13 +170,7 @@ func (c smtpClient) transact(name string, p *submission) (string, error) {
 	if _, err := c.exchange("", 3, "DATA"); err != nil {
 		return "", err
 	}
-	w := c.DotWriter()
-	for _, piece := range p.content {
-		if _, err := w.Write(piece); err != nil {
-			return "", fmt.Errorf("cannot pass the message to the node's SMTP server: %w", err)
-		}
-	}
-	if err := w.Close(); err != nil {
+	if err := crlf.WriteData(c.W, p.content); err != nil {
 		return "", fmt.Errorf("cannot pass the message to the node's SMTP server: %w", err)
 	}
 	return c.readReply("", 2)

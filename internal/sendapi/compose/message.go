@@ -5,7 +5,6 @@ package compose
 import (
 	"errors"
 	"fmt"
-	"io"
 	"mime"
 	netmail "net/mail"
 	"strings"
@@ -82,8 +81,9 @@ func (f *Field) encodedValue() string {
 	return mime.QEncoding.Encode("utf-8", f.Value)
 }
 
-// Write writes the MIME message to w, with CRLF line endings.
-func (m *Message) Write(w io.Writer) error {
+// Encode returns the MIME message, with CRLF line endings. It refers to the data of the attachments. Encode fails
+// with ErrTooLarge as soon as the message exceeds maxSize bytes.
+func (m *Message) Encode(maxSize int64) (*Content, error) {
 	var h mail.Header
 	set := func(name, value string) {
 		h.Del(name)
@@ -103,10 +103,11 @@ func (m *Message) Write(w io.Writer) error {
 	set("Subject", mime.QEncoding.Encode("utf-8", m.Subject))
 	h.SetMessageID(m.ID)
 	h.SetDate(m.At)
-	if err := m.body().writeMessage(w, h.Header); err != nil {
-		return fmt.Errorf("cannot write the message: %w", err)
+	c := &Content{maxSize: maxSize}
+	if err := m.body().writeMessage(c, h.Header); err != nil {
+		return nil, fmt.Errorf("cannot write the message: %w", err)
 	}
-	return nil
+	return c, nil
 }
 
 // formatAddresses returns list as a comma-separated header value.

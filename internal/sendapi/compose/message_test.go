@@ -32,7 +32,7 @@ func TestComposedMessageRoundTrips(t *testing.T) {
 			}
 			l.Fields = []Field{{"List-Unsubscribe", "<https://x.example/" + strings.Repeat("u", 200) + ">"}, {"X-Note", "ß"}}
 			var b bytes.Buffer
-			if err := l.Write(&b); err != nil {
+			if err := write(l, &b); err != nil {
 				t.Fatal(err)
 			}
 			for line := range strings.Lines(strings.TrimSuffix(b.String(), "\r\n") + "\r\n") {
@@ -125,7 +125,7 @@ func TestTypesOfFiles(t *testing.T) {
 		}
 		l := Message{ID: "1@x.example", From: &netmail.Address{Address: "a@x.example"}, Attachments: []Attachment{a}}
 		var b bytes.Buffer
-		if err := l.Write(&b); err != nil || !strings.Contains(b.String(), "Content-Type: "+want+"\r\n") {
+		if err := write(&l, &b); err != nil || !strings.Contains(b.String(), "Content-Type: "+want+"\r\n") {
 			t.Errorf("type %q: Write() = %v, want Content-Type %s in:\n%s", kind, err, want, &b)
 		}
 	}

@@ -1,20 +1,27 @@
 package compose
 
 import (
+	"crypto/rand"
 	"errors"
 	"io"
+	"maps"
 	"mime"
+	"mime/quotedprintable"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/emersion/go-message"
+	"github.com/emersion/go-message/textproto"
 )
 
-// part is a MIME part with either content or subparts.
+// part is a MIME part with either a text, an attachment or subparts.
 type part struct {
-	header  message.Header
-	content []byte
-	parts   []*part
+	header     message.Header
+	text       string
+	attachment *Attachment
+	parts      []*part
+	boundary   string
 }
 
 // body builds the MIME tree that mail clients expect: inline images related to the HTML, the HTML after the
@@ -49,7 +56,7 @@ func (m *Message) body() *part {
 
 // textPart returns an inline UTF-8 part in quoted-printable encoding.
 func textPart(kind, content string) *part {
-	p := &part{content: []byte(content)}
+	p := &part{text: content}
 	p.header.SetContentType(kind, map[string]string{"charset": "utf-8"})
 	p.header.Set("Content-Disposition", "inline")
 	p.header.Set("Content-Transfer-Encoding", "quoted-printable")
@@ -58,14 +65,16 @@ func textPart(kind, content string) *part {
 
 // multipart returns a multipart part with the given subtype and children.
 func multipart(kind string, parameters map[string]string, parts []*part) *part {
-	p := &part{parts: parts}
-	p.header.SetContentType("multipart/"+kind, parameters)
+	p := &part{parts: parts, boundary: rand.Text()}
+	all := map[string]string{"boundary": p.boundary}
+	maps.Copy(all, parameters)
+	p.header.SetContentType("multipart/"+kind, all)
 	return p
 }
 
 // part returns the attachment as a base64 MIME part with the given disposition.
 func (a *Attachment) part(disposition string) *part {
-	p := &part{content: a.Data}
+	p := &part{attachment: a}
 	typed := *a
 	if a.ContentID != "" {
 		p.header.Set("Content-Id", "<"+a.ContentID+">")
@@ -83,25 +92,39 @@ func (a *Attachment) part(disposition string) *part {
 	return p
 }
 
-// writeMessage writes p as a complete message, adding its MIME fields to h.
-func (p *part) writeMessage(w io.Writer, h message.Header) error {
+// writeMessage adds p to c as a complete message, and its MIME fields to h.
+func (p *part) writeMessage(c *Content, h message.Header) error {
 	for f := p.header.Fields(); f.Next(); {
 		h.Set(f.Key(), f.Value())
 	}
-	return p.write(message.CreateWriter(w, h))
-}
-
-// write writes p's content or subparts to w and closes it. err is the error from creating w, and is returned
-// if it is not nil.
-func (p *part) write(w *message.Writer, err error) error {
-	if err != nil {
+	h.Set("MIME-Version", "1.0")
+	if err := textproto.WriteHeader(textWriter{c}, h.Header); err != nil {
 		return err
 	}
-	if len(p.parts) == 0 {
-		_, err = w.Write(p.content)
+	return p.writeBody(c)
+}
+
+// writeBody adds p's encoded content or its subparts to c.
+func (p *part) writeBody(c *Content) error {
+	switch {
+	case p.attachment != nil:
+		return c.addBase64(p.attachment.Data)
+	case len(p.parts) == 0:
+		w := quotedprintable.NewWriter(textWriter{c})
+		_, err := io.Copy(w, io.LimitReader(strings.NewReader(p.text), int64(len(p.text)))) // in pieces
+		return errors.Join(err, w.Close())
 	}
-	for i := 0; err == nil && i < len(p.parts); i++ {
-		err = p.parts[i].write(w.CreatePart(p.parts[i].header))
+	w := textproto.NewMultipartWriter(textWriter{c})
+	if err := w.SetBoundary(p.boundary); err != nil {
+		return err
 	}
-	return errors.Join(err, w.Close())
+	for _, child := range p.parts {
+		if _, err := w.CreatePart(child.header.Header); err != nil {
+			return err
+		}
+		if err := child.writeBody(c); err != nil {
+			return err
+		}
+	}
+	return w.Close()
 }

@@ -15,7 +15,7 @@ func TestInlineImagesAreRelatedToHTML(t *testing.T) {
 		Attachments: []Attachment{{Name: "a.pdf", Type: "application/pdf"}, {Name: "logo.png", ContentID: "logo", Data: []byte("PNG")}},
 	}
 	var b bytes.Buffer
-	if err := l.Write(&b); err != nil {
+	if err := write(l, &b); err != nil {
 		t.Fatal(err)
 	}
 	m, err := message.Read(&b)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	netmail "net/mail"
 	"os"
 	"path/filepath"
@@ -66,7 +65,7 @@ func localInputReaders() []reader {
 		}},
 		{name: "letters of applications", shapes: append([]string{"x "}, hostileShapes...), read: func(s string) {
 			a := &netmail.Address{Name: s, Address: "a@b.example"}
-			_ = (&compose.Message{From: a, ReplyTo: []*netmail.Address{a, a}, Subject: s, Text: s, HTML: s, Fields: []compose.Field{{Name: "X", Value: s}}}).Write(io.Discard)
+			_, _ = (&compose.Message{From: a, ReplyTo: []*netmail.Address{a, a}, Subject: s, Text: s, HTML: s, Fields: []compose.Field{{Name: "X", Value: s}}}).Encode(1 << 40)
 		}},
 	}
 }
