@@ -97,8 +97,13 @@ func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 // Shards are numbered in order of creation, and each one owned the fingerprints for which it ranked first at
 // the time. A retiring shard is not an owner but still knows its keys. Earlier implements intake.OwnerShards.
 func (own *ownerShards) Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error) {
+	shards := own.q.members.Shards()
+	started := time.Now()
+	if owner != 0 && f.IsKnownAbsent(shards, started) {
+		return "", nil // Find has just asked them, and the owner's log decides about concurrent submissions
+	}
 	newest := uint16(math.MaxUint16)
-	for _, id := range f.RankOwners(own.q.members.Shards()) {
+	for _, id := range f.RankOwners(shards) {
 		if id >= newest {
 			continue // it has never ranked first
 		}
@@ -109,6 +114,9 @@ func (own *ownerShards) Earlier(ctx context.Context, f *Fingerprint, owner uint1
 		if first, err := own.First(ctx, id, f.Key()); err != nil || first != "" {
 			return first, err
 		}
+	}
+	if owner == 0 {
+		f.RecordAbsent(shards, started)
 	}
 	return "", nil
 }

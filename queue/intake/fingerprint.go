@@ -7,6 +7,7 @@ import (
 	"hash"
 	"slices"
 	"strconv"
+	"time"
 
 	"quorumta/internal/system/encryption"
 	"quorumta/mail"
@@ -30,6 +31,11 @@ type Fingerprint struct {
 	inferred bool
 	// duplicate is set if the message turned out to be a resubmission.
 	duplicate bool
+	// absent records the latest lookup that found the key in no shard.
+	absent struct {
+		at     time.Time
+		shards []uint16
+	}
 }
 
 // NewFingerprint starts the fingerprint of a message from submitter (a user or client) with the Message-ID id. It
@@ -136,6 +142,20 @@ func (f *Fingerprint) Key() event.Key {
 		return event.Key(f.sum.Sum(nil))
 	}
 	return f.key
+}
+
+// maxLookupAge is how long the former owners of a key need not be asked again.
+const maxLookupAge = time.Second
+
+// RecordAbsent records that a lookup, which started at the given time, has found the key in none of the shards.
+func (f *Fingerprint) RecordAbsent(shards []uint16, started time.Time) {
+	f.absent.shards = slices.Clone(shards)
+	f.absent.at = started
+}
+
+// IsKnownAbsent reports whether a recent lookup in the same shards has not found the key.
+func (f *Fingerprint) IsKnownAbsent(shards []uint16, now time.Time) bool {
+	return now.Sub(f.absent.at) < maxLookupAge && slices.Equal(shards, f.absent.shards)
 }
 
 // RankOwners sorts the shards by their preference as the fingerprint's owner (rendezvous hashing). All nodes get
