@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -96,18 +95,19 @@ func (qc *Client) Search(ctx context.Context, q words.Query, cursor string, limi
 	if id := q.ByID(); id != "" {
 		shards = slices.DeleteFunc(slices.Clone(shards), func(s uint16) bool { return s != id.Shard() })
 	}
-	limit = min(max(limit, 1), maxListed)
+	merge := newSearchMerge(shards, mail.MessageID(cursor), min(max(limit, 1), maxListed))
 	lastRound := time.Now().Add(searchTimeout - shardSearchTimeout)
-	for {
-		req := search.Request{Query: q, Before: mail.MessageID(found.Cursor), Limit: limit - len(found.Messages)}
-		qc.searchRound(ctx, shards, req, &found)
-		if found.Cursor == "" || len(found.Messages) >= limit || len(found.Missing) > 0 || time.Now().After(lastRound) {
-			if found.unlocated {
-				found.Missing = append(found.Missing, "the next hop of some recipients is unknown, because routing or DNS lookups have failed or taken too long")
-			}
-			return found, nil
+	for len(merge.pending) > 0 {
+		qc.searchRound(ctx, q, merge, &found)
+		if len(found.Missing) > 0 || time.Now().After(lastRound) {
+			break
 		}
 	}
+	found.Messages, found.Cursor = merge.result()
+	if found.unlocated {
+		found.Missing = append(found.Missing, "the next hop of some recipients is unknown, because routing or DNS lookups have failed or taken too long")
+	}
+	return found, nil
 }
 
 // searchMethod returns the RPC method for q. An older version ignores a scope, and finds fewer messages for some
@@ -128,36 +128,19 @@ func searchMethod(q words.Query) rpc.Method[searchRequest, search.Page] {
 	return callSearch
 }
 
-// searchRound queries the shards once and appends their matches to the result, down to the lowest ID that all
-// shards have covered.
-func (qc *Client) searchRound(ctx context.Context, shards []uint16, req search.Request, to *Search) {
-	pages, missing := queryBestEffort(ctx, qc, shards, searchMethod(req.Query), qc.serveSearch, func(id uint16) searchRequest { return searchRequest{id, req} })
+// searchRound queries the pending shards once, and adds their matches to merge and everything else to the result.
+func (qc *Client) searchRound(ctx context.Context, q words.Query, merge *searchMerge, to *Search) {
+	pages, missing := queryBestEffort(ctx, qc, merge.pending, searchMethod(q), qc.serveSearch, func(id uint16) searchRequest {
+		return searchRequest{id, merge.request(id, q)}
+	})
 	to.Missing = append(to.Missing, missing...)
-	var horizon mail.MessageID
 	for _, p := range pages {
 		to.unlocated = to.unlocated || p.Unlocated
-		if p.More {
-			horizon = max(horizon, p.Until)
-		}
 		if !p.Since.IsZero() && (to.Since.IsZero() || p.Since.Before(to.Since)) {
 			to.Since = p.Since
 		}
 	}
-	var found []search.Found
-	for _, p := range pages {
-		for _, m := range p.Messages {
-			if m.ID >= horizon {
-				found = append(found, m)
-			}
-		}
-	}
-	slices.SortFunc(found, func(a, b search.Found) int { return strings.Compare(string(b.ID), string(a.ID)) })
-	if len(found) > req.Limit {
-		found = found[:req.Limit]
-		horizon = found[req.Limit-1].ID
-	}
-	to.Messages = append(to.Messages, found...)
-	to.Cursor = string(horizon)
+	merge.add(pages)
 }
 
 // queryBestEffort queries the leaders of the shards concurrently and tolerates failures. missing describes

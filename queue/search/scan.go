@@ -36,10 +36,10 @@ const (
 	// The initial and the minimum length of a scan's time window.
 	firstWindow = time.Second
 	minWindow   = time.Millisecond
-	// A window with more than maxPerWindow messages is shortened. One with fewer than minPerWindow is followed
-	// by a longer one.
+	// A window with more messages than its capacity is shortened, and a nearly empty one is followed by a longer
+	// one. The capacity is between these bounds.
+	minPerWindow = 32
 	maxPerWindow = 1024
-	minPerWindow = 128
 )
 
 // Shard gives a search access to one shard's state and index.
@@ -153,7 +153,7 @@ func (s *scan) page(walk Walk) (p Page) {
 		}
 		p.Messages = append(p.Messages, s.takeMatches()...)
 		hi = lo
-		if seen < minPerWindow {
+		if seen < s.windowCapacity()/8 {
 			window *= 8
 		}
 		if s.finishIfFull(&p) {
@@ -187,8 +187,10 @@ func (s *scan) finishIfFull(p *Page) bool {
 func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 	if walk.Open() && state.Count(s.r).Messages > 0 {
 		var open []mail.MessageID
-		state.EachQueued(s.r, "", func(id mail.MessageID) bool {
-			open = append(open, id)
+		state.EachQueuedWith(s.r, "", lastID, requiredTraits(s.req.Query), func(id mail.MessageID, possible bool) bool {
+			if possible {
+				open = append(open, id)
+			}
 			return s.ctx.Err() == nil
 		})
 		walk.Add(open)
@@ -225,6 +227,20 @@ func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 	}
 	return false
 }
+
+// requiredTraits returns the traits without which a queued message cannot match q.
+func requiredTraits(q words.Query) (needs state.Traits) {
+	for _, t := range q.Terms {
+		if t.Kind == words.Is && !t.Not {
+			needs.Held = needs.Held || t.Text == words.HeldBack
+			needs.Doubted = needs.Doubted || t.Text == words.InDoubt
+		}
+	}
+	return needs
+}
+
+// lastID is above every message ID.
+const lastID mail.MessageID = "~"
 
 // firstID returns the lowest possible ID with timestamp t.
 func firstID(t time.Time) mail.MessageID {
@@ -310,23 +326,30 @@ func (s *scan) idRange(from, until time.Time) (lo, hi mail.MessageID) {
 	return lo, hi
 }
 
-// isDense reports whether a time window has more than maxPerWindow messages, without decoding them.
+// windowCapacity returns the number of messages that the next window may have. A window is examined completely, so
+// it starts at the size of the page, and grows with the work that has not filled the page.
+func (s *scan) windowCapacity() int {
+	return min(max(minPerWindow, s.req.Limit, s.done), maxPerWindow)
+}
+
+// isDense reports whether a time window exceeds its capacity, without decoding its messages.
 func (s *scan) isDense(from, until time.Time) bool {
 	lo, hi := s.idRange(from, until)
+	capacity := s.windowCapacity()
 	seen := 0
 	state.EachQueuedFrom(s.r, lo, hi, func(mail.MessageID) bool {
 		seen++
-		return seen <= maxPerWindow
+		return seen <= capacity
 	})
 	for _, day := range s.days {
-		if keys.DayEnd(day).After(from) && seen <= maxPerWindow {
+		if keys.DayEnd(day).After(from) && seen <= capacity {
 			state.EachCompleted(s.r, day, lo, hi, func(state.CompletedMessage) bool {
 				seen++
-				return seen <= maxPerWindow
+				return seen <= capacity
 			})
 		}
 	}
-	return seen > maxPerWindow
+	return seen > capacity
 }
 
 // scanWindow matches the messages whose IDs fall in a time window, until ctx is canceled. It returns the
@@ -334,9 +357,14 @@ func (s *scan) isDense(from, until time.Time) bool {
 func (s *scan) scanWindow(from, until time.Time) (seen int) {
 	lo, hi := s.idRange(from, until)
 	s.found = nil
-	state.EachQueuedFrom(s.r, lo, hi, func(id mail.MessageID) bool {
+	needs := requiredTraits(s.req.Query)
+	state.EachQueuedWith(s.r, lo, hi, needs, func(id mail.MessageID, possible bool) bool {
 		seen++
-		s.checkID(id)
+		if possible {
+			s.checkID(id)
+		} else {
+			s.step()
+		}
 		return s.ctx.Err() == nil
 	})
 	for _, day := range s.days {
