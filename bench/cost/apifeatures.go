@@ -18,9 +18,6 @@ type object = map[string]any
 // maxBatch is the API's limit on the recipients of a batch, and on the size of a page.
 const maxBatch = 1000
 
-// apiClient keeps a connection for each session.
-var apiClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: sessions}}
-
 // call calls a method of the HTTP API and decodes its response into out.
 func (r *relay) call(ctx context.Context, method string, request object, out any) error {
 	text, err := json.Marshal(request)
@@ -33,7 +30,7 @@ func (r *relay) call(ctx context.Context, method string, request object, out any
 	}
 	post.Header.Set("Authorization", "Bearer "+r.apiKey)
 	post.Header.Set("Content-Type", "application/json")
-	response, err := apiClient.Do(post)
+	response, err := r.apiClient.Do(post)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,6 +37,7 @@ type relay struct {
 	env []string
 	// apiAddress and apiKey give access to the HTTP API.
 	apiAddress, apiKey string
+	apiClient          *http.Client
 	browser            *proc.Browser
 	// baseConfig is the first node's configuration at its start.
 	baseConfig []byte
@@ -131,6 +133,8 @@ func (r *relay) createCluster(ctx context.Context) error {
 		return err
 	}
 	r.apiKey = created.Key
+	r.apiClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: sessions}}
+	r.cleanups = append(r.cleanups, r.apiClient.CloseIdleConnections)
 	if r.apiAddress, err = subject.FreeAddress(); err != nil {
 		return err
 	}
