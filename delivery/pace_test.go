@@ -108,3 +108,34 @@ func TestLearnedRateLimitSparesOtherSenders(t *testing.T) {
 		})
 	}
 }
+
+// The last recipients of a greylisted burst do not fall back to the retry rules if they are released too early.
+func TestLateGreylistedRecipientsAreRetriedEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, nil)
+		hop, second := h.twoHosts()
+		second.refuse = true
+		firstSeen := map[string]time.Time{}
+		hop.reply = func(line string) string {
+			hop.mu.Lock()
+			defer hop.mu.Unlock()
+			if _, known := firstSeen[line]; !known {
+				firstSeen[line] = time.Now()
+			}
+			if strings.HasPrefix(line, "RCPT") && time.Since(firstSeen[line]) < time.Minute {
+				return "450 4.2.0 Greylisted, try again later"
+			}
+			return ""
+		}
+		for i := range 50 {
+			if i == 48 {
+				time.Sleep(20 * time.Second)
+			}
+			h.submit(nil, fmt.Sprint(i, "@a.example"))
+		}
+		time.Sleep(2 * time.Minute)
+		if n := len(hop.got()); n != 50 {
+			t.Errorf("%d messages arrived, want 50", n)
+		}
+	})
+}

@@ -240,10 +240,12 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 		g.bounce(f, now)
 		return
 	}
+	// Greylisting ends later for a recipient whose first attempt was later than that of the one just delivered.
+	premature := h == hintGreylisting && now.Sub(g.released) < doubtInterval && now.Sub(f.At) < maxDoubt
 	if a.suspected {
 		b.startSamplingLocked(g, now)
 		f.early = !f.isolated
-	} else if !g.isDraining(now) {
+	} else if !g.isDraining(now) && !premature {
 		f.early = false
 	}
 	r.Early = f.early
