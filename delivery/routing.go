@@ -65,7 +65,7 @@ func (d *Deliverer) routeAsync(ctx context.Context, key window.Key, busy []uint3
 
 // Routing loads all recipients of a message, however few are due, and the retries of a mailing fall due a few at a time.
 // A message with more than maxUnpaced recipients therefore rests for pausePerRecipient times their number, which is about
-// 50 times as long as it takes to load.
+// 20 times as long as it takes to load.
 const (
 	maxUnpaced        = 1000
 	pausePerRecipient = 50 * time.Microsecond

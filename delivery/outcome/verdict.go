@@ -104,6 +104,9 @@ type Classifier func(event.ErrorKind, mail.Reply) providers.Class
 // place where the replies of a transaction are classified.
 func JudgeWith(recipients []uint32, res transport.Result, err error, cause Cause, classify Classifier) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
+	if len(recipients) > 1 {
+		classify = memoize(classify)
+	}
 	for i, n := range recipients {
 		v := judgeOne(&res, i, err, cause)
 		v.Recipient = n
@@ -121,6 +124,27 @@ func JudgeWith(recipients []uint32, res transport.Result, err error, cause Cause
 	}
 	split(verdicts, &res)
 	return verdicts
+}
+
+// memoize returns a Classifier that calls classify once for each reply. Many recipients of a transaction get the same one.
+func memoize(classify Classifier) Classifier {
+	type failure struct {
+		kind  event.ErrorKind
+		reply mail.Reply
+	}
+	var known map[failure]providers.Class
+	return func(kind event.ErrorKind, reply mail.Reply) providers.Class {
+		class, ok := known[failure{kind, reply}]
+		if ok {
+			return class
+		}
+		if known == nil {
+			known = map[failure]providers.Class{}
+		}
+		class = classify(kind, reply)
+		known[failure{kind, reply}] = class
+		return class
+	}
 }
 
 // split returns the recipients that exceed the host's limit per transaction to the queue, so that they are sent

@@ -108,7 +108,7 @@ func (p *Pool) awaitDelegated(j *window.Job) {
 // runDelegated carries out a job that has a ticket.
 func (p *Pool) runDelegated(j *window.Job) {
 	defer p.recoverJob(j, func() {})
-	a := p.readJob(j, nil)
+	a := p.readDelegatedJob(j)
 	if a == nil || !p.awaitMayDeliver(a.leader) {
 		p.o.Window.Done(j, time.Time{})
 		return
@@ -125,6 +125,23 @@ func (p *Pool) runDelegated(j *window.Job) {
 	}
 	d.run()
 	p.o.Window.Done(j, p.toLocalTime(d.leader, d.again))
+}
+
+// readDelegatedJob is readJob for a job that has a ticket.
+func (p *Pool) readDelegatedJob(j *window.Job) *Attempt {
+	q := p.o.Dispatcher.Office(j.Office)
+	if q == nil {
+		return nil
+	}
+	m, ok := p.mailings.readDelegated(q, j.ID, j.Recipients)
+	if !ok || m.Held {
+		return nil
+	}
+	due, current := q.DueAmong(m, j.Recipients)
+	if !current || len(due) == 0 { // the next scan finds recipients that have just changed
+		return nil
+	}
+	return p.NewAttempt(q, m, due)
 }
 
 // run asks the helpers until all recipients have an outcome, and otherwise records the best of their failures.

@@ -16,7 +16,7 @@ const (
 	// maxUncached is the number of recipients above which a message is cached.
 	maxUncached = 100
 	// A cached message stays in memory for retentionPerRecipient times its recipients after its last use, which is about
-	// 50 times as long as it takes to load. maxRetained limits the recipients of these messages, except for the first.
+	// 20 times as long as it takes to load. maxRetained limits the recipients of these messages, except for the first.
 	retentionPerRecipient = 50 * time.Microsecond
 	maxRetained           = 500_000
 )
@@ -46,9 +46,23 @@ type cachedMessage struct {
 // read returns the message for an attempt on the given recipients. The result is shared and must not be
 // modified. The state of other recipients may be stale.
 func (c *largeMessageCache) read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+	return c.readIf(q, id, recipients, func(m *state.Message) bool { return q.IsUnchanged(m, recipients) })
+}
+
+// readDelegated is like read for recipients that pass from node to node, which would otherwise make each node reload the
+// message for each job. Their Phase, Attempt and Due may be stale.
+func (c *largeMessageCache) readDelegated(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+	return c.readIf(q, id, recipients, func(m *state.Message) bool {
+		_, current := q.DueAmong(m, recipients)
+		return current
+	})
+}
+
+// readIf returns the cached message if isCurrent accepts it, and otherwise loads it.
+func (c *largeMessageCache) readIf(q *queue.Leader, id mail.MessageID, recipients []uint32, isCurrent func(*state.Message) bool) (*state.Message, bool) {
 	for {
 		e, m := c.lookup(id)
-		if m != nil && q.IsUnchanged(m, recipients) {
+		if m != nil && isCurrent(m) {
 			return m, true
 		}
 		if e == nil && !isLarge(q, id, recipients) {

@@ -119,8 +119,12 @@ func (p *Pool) SetRules(r Rules) { p.rules.Store(&r) }
 // Share caches m for later attempts if it has very many recipients.
 func (p *Pool) Share(m *state.Message) { p.mailings.store(m) }
 
-// Read returns a message for work on some of its recipients, using that cache. It must not be modified.
+// Read returns a message for work on some of its recipients, using that cache. It must not be modified. On a helper,
+// the Phase, Attempt and Due of the recipients may be stale.
 func (p *Pool) Read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+	if q.IsFollower() {
+		return p.mailings.readDelegated(q, id, recipients)
+	}
 	return p.mailings.read(q, id, recipients)
 }
 

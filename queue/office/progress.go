@@ -24,6 +24,14 @@ func (l *Leader) IsBeingTried(id mail.MessageID) bool {
 	return state.IsBeingTried(v, id, now)
 }
 
+// DueAmong returns the result of state.DueAmong at the shard's time.
+func (l *Leader) DueAmong(m *state.Message, recipients []uint32) (due []uint32, current bool) {
+	now := l.Now()
+	v := l.opt.View(l.shard)
+	defer v.Close()
+	return state.DueAmong(v, m, recipients, now)
+}
+
 // Acceptance returns the Accepted event of a queued or completed message of the shard, and its time. The private fields
 // stay concealed if they cannot be decrypted.
 func (l *Leader) Acceptance(id mail.MessageID) (*event.Accepted, time.Time, bool) {

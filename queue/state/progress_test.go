@@ -2,6 +2,7 @@ package state
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -53,5 +54,37 @@ func TestProgressOfLargeMessageReadsFewRows(t *testing.T) {
 	}
 	if _, _, ok := Acceptance(s, messageOf(4)); ok {
 		t.Error("Acceptance() found an unknown message")
+	}
+}
+
+// A loaded message stays usable for delegation when an attempt returns its recipients, but not when it defers them.
+func TestDueAmongIgnoresOnlyClaims(t *testing.T) {
+	s, id := mapStore{}, messageOf(3)
+	both := []uint32{300, 301}
+	var m *Message
+	for i, step := range []struct {
+		event   event.Event
+		due     []uint32
+		current bool
+	}{
+		{&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 600)}}, both, true},
+		{&event.Claimed{Number: 1, Recipients: both}, nil, true},
+		{&event.Returned{Number: 1, Recipients: both[:1], Due: epoch.Add(time.Hour)}, nil, true},
+		{&event.Returned{Number: 1, Recipients: both[1:]}, both[1:], true},
+		{&event.Deferred{Recipients: both[:1], Error: event.ErrorRouting}, nil, false},
+	} {
+		entry := event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: epoch, Events: []event.Event{step.event}}}}
+		if result := Apply(s, s, uint64(i+1), 1, entry); result[0] != Applied {
+			t.Fatalf("step %d: %v", i, result)
+		}
+		if m == nil {
+			m, _ = Load(s, id)
+		}
+		if due, current := DueAmong(s, m, both, epoch); current != step.current || !slices.Equal(due, step.due) {
+			t.Errorf("step %d: DueAmong() = %v, %t, want %v, %t", i, due, current, step.due, step.current)
+		}
+		if got := IsUnchanged(s, m, both); got != (i == 0) {
+			t.Errorf("step %d: IsUnchanged() = %t", i, got)
+		}
 	}
 }

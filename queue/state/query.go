@@ -101,12 +101,11 @@ func assemble(r Reader, id mail.MessageID, st *status, record []byte) *loaded {
 		panic("internal error: the envelope of message " + string(id) + " is missing from the queue's database")
 	}
 	accepted := decodeRow(keys.IDKey(keys.Message, id), record, describeRecord)
+	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
 	l := &loaded{exemptEra: st.exemptEra, Message: Message{
-		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: make([]Recipient, st.roster.Count()),
+		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: st.roster.Recipients(),
 		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts, Reroutes: st.reroutes,
 	}}
-	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
-	st.roster.All(func(n uint32, p *Recipient) { l.Recipients[n] = *p })
 	for i, enveloped := range l.Accepted.Envelope.Recipients {
 		l.Recipients[i].Recipient = enveloped
 	}

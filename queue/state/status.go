@@ -1,6 +1,8 @@
 package state
 
 import (
+	"time"
+
 	"quorumta/mail"
 	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
@@ -34,8 +36,32 @@ func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable,
 // IsUnchanged reports whether a message that was loaded earlier is still up to date for delivery to the given
 // recipients. It reads only their rows.
 func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
+	return compareRecipients(r, m, recipients, func(n uint32, p *Recipient, due time.Time) bool {
+		old := &m.Recipients[n]
+		return p.Phase == old.Phase && p.Attempt == old.Attempt && due.Equal(old.Due)
+	})
+}
+
+// DueAmong returns those of the recipients that are pending and due at now. current is like the result of IsUnchanged,
+// but ignores their Phase, Attempt and Due, which change when an attempt returns them without a result.
+func DueAmong(r Reader, m *Message, recipients []uint32, now time.Time) (list []uint32, current bool) {
+	current = compareRecipients(r, m, recipients, func(n uint32, p *Recipient, due time.Time) bool {
+		if p.Phase == Pending && !due.After(now) {
+			list = append(list, n)
+		}
+		return true
+	})
+	return list, current
+}
+
+// compareRecipients reports whether m has the stored holds and routes and the stored failures of the recipients, and
+// whether matches accepts each stored recipient and its due time.
+func compareRecipients(r Reader, m *Message, recipients []uint32, matches func(n uint32, p *Recipient, due time.Time) bool) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
-	if !ok || !st.matchesHeld(m.Held) || !st.hasRoutesOf(m, recipients) || s.suspends(st.exemptEra) != m.Suspended {
+	if !ok || !st.matchesHeld(m.Held) || s.suspends(st.exemptEra) != m.Suspended {
+		return false
+	}
+	if st.reroutes != m.Reroutes || !st.hasRoutesOf(m, recipients) { // a helper compares Reroutes with the leader's
 		return false
 	}
 	timeline := TimelineOf(r)
@@ -45,8 +71,7 @@ func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
 			return false
 		}
 		old := &m.Recipients[n]
-		if p.Phase != old.Phase || p.Attempt != old.Attempt || p.Tries != old.Tries || p.Doubts != old.Doubts || p.Warned != old.Warned ||
-			!timeline.recipientDue(p.Due, &m.Accepted).Equal(old.Due) {
+		if p.Tries != old.Tries || p.Doubts != old.Doubts || p.Warned != old.Warned || !matches(n, p, timeline.recipientDue(p.Due, &m.Accepted)) {
 			return false
 		}
 	}
