@@ -221,6 +221,8 @@ type Deliverer struct {
 	tracedWaits waitreason.Pending
 	// merging holds the mergeKey of each merge of DSNs that is in progress.
 	merging sync.Map
+	// lastTried is the last message for which isBeingTried has read that it is.
+	lastTried atomic.Pointer[triedMessage]
 	// refilling is set while a refill is running.
 	refilling atomic.Bool
 	// These caches serve the status and the metrics.

@@ -55,7 +55,7 @@ func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *queue.Lea
 	}
 	age := q.Now().Sub(m.At)
 	delay := min(max(mergeDelay, age/mergeBackoff), worker.ReportWait)
-	if age < worker.ReportWait && q.IsBeingTried(m.Accepted.Cause) {
+	if age < worker.ReportWait && d.isBeingTried(q, m.Accepted.Cause) {
 		d.window.Park(key, nil, d.o.Now().Add(min(delay, worker.ReportWait-age)))
 		return false
 	}
@@ -87,6 +87,26 @@ func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *queue.Lea
 		break
 	}
 	return !merged
+}
+
+// triedMessage is a message that was being tried at some time.
+type triedMessage struct {
+	id mail.MessageID
+	at time.Time
+}
+
+// isBeingTried reports whether the message has, or has just had, a recipient that is in flight or due. The DSNs of a
+// mailing that are checked together share one reading of its status.
+func (d *Deliverer) isBeingTried(q *queue.Leader, id mail.MessageID) bool {
+	now := d.o.Now()
+	if last := d.lastTried.Load(); last != nil && last.id == id && now.Sub(last.at).Abs() < mergeDelay/2 {
+		return true
+	}
+	if !q.IsBeingTried(id) {
+		return false
+	}
+	d.lastTried.Store(&triedMessage{id, now})
+	return true
 }
 
 // isMergeableDSN reports whether m is a DSN that may wait for others: it has not been tried and is not itself

@@ -1,6 +1,7 @@
 package large
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ func (c *Command) compareWithPostfix(ctx context.Context) (*Comparison, error) {
 		return nil, err
 	}
 	cluster := subject.Quorumta("quorumta", subject.QuorumtaOptions{Binary: c.Binary, Nodes: 3, Edit: func(_ string, config []byte) []byte {
-		return subject.Configure(config, fmt.Sprintf("limits: {recipients: %d}", max(c.Postfix, 100)))
+		return bytes.Replace(config, []byte("recipients: 1000,"), fmt.Appendf(nil, "recipients: %d,", max(c.Postfix, 1000)), 1)
 	}})
 	result := &Comparison{Recipients: c.Postfix}
 	if result.Cluster, err = c.measureMailing(ctx, cluster); err != nil {
@@ -59,7 +60,7 @@ func (c *Command) measureMailing(ctx context.Context, kind subject.Kind) (cpu ti
 	defer serving.Wait()
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
-	hop, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0", Mode: withFailures})
+	hop, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0", Mode: withFailures()})
 	if err != nil {
 		return 0, err
 	}

@@ -14,8 +14,8 @@ import (
 	"quorumta/bench/trial"
 )
 
-// withFailures makes a next hop defer 10% and reject 10% of consecutively numbered recipients.
-var withFailures = sink.Mode{BusySuffix: "3", UnknownSuffix: "7"}
+// withFailures returns the mode in which a next hop defers 10% and rejects 10% of consecutively numbered recipients.
+func withFailures() sink.Mode { return sink.Mode{BusySuffix: "3", UnknownSuffix: "7"} }
 
 // listScenario sends one message to a mailing list, whose next hop may fail some members. Its time limit is one minute per
 // 100,000 members, and at least a second.
@@ -37,7 +37,7 @@ func listScenario(members int, failures bool) scenario {
 		},
 		run: func(ctx context.Context, b *testbed) (time.Duration, error) {
 			if failures {
-				if err := b.Sink.SetMode(withFailures); err != nil {
+				if err := b.Sink.SetMode(withFailures()); err != nil {
 					return 0, err
 				}
 			}

@@ -68,7 +68,7 @@ func (b *Index) Expand(n uint32, d *route.Decision) (Events, error) {
 		}
 	}
 	children := x.children()
-	if len(x.m.Recipients)+len(children) > MaxRecipients {
+	if len(x.m.Recipients)-1+len(children) > MaxRecipients { // they replace recipient n
 		return Events{}, fmt.Errorf("too many recipients (%d) in the expansion of <%s>: the limit is %d per message",
 			len(children), x.m.Recipients[n].Address, MaxRecipients)
 	}

@@ -179,4 +179,8 @@ func TestExpansionFailsBeyondRecipientLimit(t *testing.T) {
 	if _, err := Recipient(message(0, "a@x.example pending"), 0, d); err == nil || !strings.Contains(err.Error(), "too many") {
 		t.Errorf("Recipient() = %v, want a \"too many\" error", err)
 	}
+	d.Into = d.Into[:MaxRecipients]
+	if events, err := Recipient(message(0, "a@x.example pending"), 0, d); err != nil || events.Count() != MaxRecipients {
+		t.Errorf("Recipient() = %v for a list at the limit, want all its members", err)
+	}
 }

@@ -109,6 +109,9 @@ func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
 	return p.Phase, true
 }
 
+// maxDecodedTwice is the size above which a status row is taken to belong to a chunked roster without decoding it first.
+const maxDecodedTwice = 2 << 10
+
 // loadStatus returns a queued message's status and the shard's row. Recipient rows are read on demand.
 func loadStatus(r Reader, id mail.MessageID) (*status, *shard, bool) {
 	key := keys.IDKey(keys.Status, id)
@@ -116,10 +119,14 @@ func loadStatus(r Reader, id mail.MessageID) (*status, *shard, bool) {
 	if rows[0] == nil {
 		return nil, nil, false
 	}
+	_, cached := r.(RowCache)
+	if cached && len(rows[0]) > maxDecodedTwice {
+		return loadStatus(struct{ Reader }{r}, id)
+	}
 	in := new(codec.Fields)
 	st := new(status) // decodeRow would allocate it twice
 	mustRead(key, codec.Get(in, rows[0], st, describeStatus))
-	if _, ok := r.(RowCache); ok && st.roster.Chunked() { // the other rows must come from the same snapshot
+	if cached && st.roster.Chunked() { // the other rows must come from the same snapshot
 		return loadStatus(struct{ Reader }{r}, id)
 	}
 	st.roster.Bind(id, roster.Source{Rows: r, In: in})
