@@ -22,6 +22,8 @@ type showRequest struct {
 	HistoryOnly bool `json:"history_only,omitempty"`
 	// Others asks for the histories of further messages of the shard. Older versions ignore it.
 	Others []mail.MessageID `json:"others,omitempty"`
+	// Binary allows showResponse.Encoded. Older versions ignore it.
+	Binary bool `json:"binary,omitempty"`
 }
 
 func (s showRequest) shardID() uint16 { return s.ID.Shard() }
@@ -32,7 +34,13 @@ type showResponse struct {
 	History [][]byte       `json:"history"`
 	// Others holds the histories of as many of showRequest.Others as fit, from the first on.
 	Others [][][]byte `json:"others,omitempty"`
+	// Encoded replaces a Message with more than maxPlainRecipients, whose JSON would be ten times as large. See
+	// state.EncodeMessages.
+	Encoded []byte `json:"encoded,omitempty"`
 }
+
+// maxPlainRecipients is the number of recipients up to which a message is sent as JSON.
+const maxPlainRecipients = 100
 
 // serveShow reads a message and its history from this node's replica.
 func (qc *Client) serveShow(_ context.Context, req showRequest) (showResponse, error) {
@@ -56,6 +64,10 @@ func (qc *Client) serveShow(_ context.Context, req showRequest) (showResponse, e
 			s.Others = append(s.Others, read(r, req.Others[i]))
 		}
 	})
+	if req.Binary && s.Message != nil && len(s.Message.Recipients) > maxPlainRecipients {
+		s.Encoded = state.EncodeMessages([]*state.Message{s.Message})
+		s.Message = nil
+	}
 	return s, err
 }
 
@@ -81,6 +93,7 @@ func (qc *Client) History(ctx context.Context, id mail.MessageID) (records []sta
 
 // show implements Show and History. The bool reports whether the result is stale.
 func (qc *Client) show(ctx context.Context, req showRequest) (*state.Message, []state.Record, bool, error) {
+	req.Binary = true
 	s, stale, err := queryLeader(ctx, qc, req.shardID(), callShow, qc.serveShow, req)
 	if err != nil {
 		return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
@@ -88,6 +101,13 @@ func (qc *Client) show(ctx context.Context, req showRequest) (*state.Message, []
 	records, err := decodeRecords(s.History)
 	if err != nil {
 		return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
+	}
+	decoded, err := state.DecodeMessages(s.Encoded)
+	if err != nil {
+		return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
+	}
+	if len(decoded) > 0 {
+		s.Message = decoded[0]
 	}
 	return s.Message, records, stale, nil
 }
