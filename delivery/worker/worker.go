@@ -401,8 +401,9 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	for _, n := range a.recipients {
 		r := &a.Message.Recipients[n]
 		w.message.Recipients = append(w.message.Recipients, r.Recipient)
-		// Retries avoid CHUNKING, in case the server advertises it but cannot handle it.
-		w.message.Plain = w.message.Plain || r.Attempt > 0
+		// Retries avoid CHUNKING, in case the server advertises it but cannot handle it. A helper's copy of a mailing may
+		// not show the earlier attempt.
+		w.message.Plain = w.message.Plain || r.Attempt > 0 || (a.session != nil && len(a.Message.Recipients) > maxUncached)
 	}
 	if err := a.pool.rules.Load().Outgoing.RewriteRecipients(a.Transport, w.message.Recipients, a.Facts, e.UTF8); err != nil {
 		return w.prepareFailureResult(ctx, a, err)
