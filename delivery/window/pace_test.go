@@ -11,6 +11,10 @@ func TestPacedMessageIsRoutedOnceAfterItsPause(t *testing.T) {
 	for name, end := range map[string]func(lanes){
 		"the pause ends":      func(lanes) { time.Sleep(time.Second) },
 		"an operator retries": func(l lanes) { l.Unpark() },
+		"an operator retries each": func(l lanes) {
+			l.UnparkOne(Key{l.o, "wanted"})
+			l.UnparkOne(Key{l.o, "unwanted"})
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newLanes(100)

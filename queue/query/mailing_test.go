@@ -17,10 +17,11 @@ func (n *nodes) acceptMailing() mail.MessageID {
 	for i := range maxChunkBytes / 200 {
 		a.Envelope.Recipients = append(a.Envelope.Recipients, mail.Recipient{Address: mail.Address{Local: fmt.Sprintf("%0200d", i), Domain: "list.example"}})
 	}
-	n.apply(a.ID, a)
+	events := []event.Event{a}
 	for i := range uint32(10) {
-		n.apply(a.ID, &event.Deferred{Recipients: []uint32{i}, Error: event.ErrorRouting})
+		events = append(events, &event.Deferred{Recipients: []uint32{i}, Error: event.ErrorRouting})
 	}
+	n.apply(a.ID, events...)
 	return a.ID
 }
 
