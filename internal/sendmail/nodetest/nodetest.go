@@ -21,6 +21,8 @@ type Node struct {
 	Reply         string
 	// LostReplies is the number of messages after which it closes the connection instead of replying.
 	LostReplies int
+	// MaxErrors, unless it is 0, is the number of 5xx replies after which it ends a session.
+	MaxErrors int
 	// Extension is an additional line of the EHLO reply, or "".
 	Extension string
 
@@ -77,8 +79,16 @@ func (n *Node) Serve(conn net.Conn) {
 	defer c.Close()
 	var m Mail
 	reply := "220 node.example ESMTP"
+	rejections := 0
 	for {
 		if c.PrintfLine("%s", reply) != nil || reply[:3] == "221" {
+			return
+		}
+		if reply[0] == '5' {
+			rejections++
+		}
+		if n.MaxErrors > 0 && rejections == n.MaxErrors {
+			endSession(conn)
 			return
 		}
 		line, err := c.ReadLine()
@@ -107,6 +117,14 @@ func (n *Node) Serve(conn net.Conn) {
 		default:
 			reply = "250 2.0.0 Ok"
 		}
+	}
+}
+
+// endSession sends 421 and discards the remaining input, which would otherwise reset the connection.
+func endSession(conn net.Conn) {
+	_, _ = io.WriteString(conn, "421 4.7.0 Too many errors, closing\r\n")
+	if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
+		_, _ = io.Copy(io.Discard, conn)
 	}
 }
 

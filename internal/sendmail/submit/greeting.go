@@ -90,6 +90,11 @@ func (g *greetings) next() (greeted, error) {
 	return greeted{}, errLateGreeting
 }
 
+// reconnect makes a node that next has returned the first of the untried ones.
+func (g *greetings) reconnect(n *Node) {
+	g.untried = append([]Node{*n}, g.untried...)
+}
+
 // tryNextNode starts a connection attempt.
 func (g *greetings) tryNextNode() {
 	n := &g.untried[0]

@@ -33,7 +33,8 @@ type session struct {
 	extensions map[string]string
 	// domain qualifies bare envelope addresses. If it is "", the node does so.
 	domain string
-	// broken is set once an exchange has failed. A later reply could then belong to an earlier command.
+	// broken is set once the node has ended the session or an exchange has failed. A later reply could then belong
+	// to an earlier command.
 	broken bool
 }
 
@@ -152,6 +153,7 @@ func (s *session) readReply() (mail.Reply, error) {
 		}
 		return mail.Reply{}, err
 	}
+	s.broken = s.broken || code == 421
 	r := mail.Reply{Code: code, Text: text}
 	if m := enhanced.FindStringSubmatch(text); m != nil {
 		r.Enhanced, r.Text = m[1], enhanced.ReplaceAllString(text, "")
@@ -169,7 +171,8 @@ func (s *session) write(commands ...string) error {
 	return s.text.W.Flush()
 }
 
-// runCommands sends commands and returns their replies, using pipelining (RFC 2920) if the node offers it.
+// runCommands sends commands and returns their replies, using pipelining (RFC 2920) if the node offers it. With an
+// error, it returns the replies that have arrived.
 func (s *session) runCommands(commands ...string) ([]mail.Reply, error) {
 	batchSize := 1
 	if _, ok := s.extensions["PIPELINING"]; ok {
@@ -179,12 +182,12 @@ func (s *session) runCommands(commands ...string) ([]mail.Reply, error) {
 	for len(commands) > 0 {
 		n := min(batchSize, len(commands))
 		if err := s.write(commands[:n]...); err != nil {
-			return nil, err
+			return replies, err
 		}
 		for range n {
 			r, err := s.readReply()
 			if err != nil {
-				return nil, err
+				return replies, err
 			}
 			replies = append(replies, r)
 		}

@@ -116,8 +116,14 @@ func (s *Sender) submitToNodes(ctx context.Context, t *transfer, total *Result) 
 			g.close()
 			return err
 		}
-		if err := t.submitTo(ctx, g, s.Host, total); err != nil {
+		refused := len(total.Refused)
+		broken, err := t.submitTo(ctx, g, s.Host, total)
+		if err != nil {
 			total.Err = fmt.Errorf("%s: %w", g.node.Name, err)
+		}
+		// A node ends a session that has had too many rejections. Each further one has fewer recipients.
+		if broken && len(total.Refused) > refused {
+			nodes.reconnect(g.node)
 		}
 	}
 	return nil
@@ -145,20 +151,20 @@ type transfer struct {
 	finished map[string]bool
 }
 
-// submitTo submits the message to one node. The error explains why some recipients remain.
-func (t *transfer) submitTo(ctx context.Context, g greeted, host string, total *Result) error {
+// submitTo submits the message to one node, and reports whether the session ended early. The error explains why
+// some recipients remain.
+func (t *transfer) submitTo(ctx context.Context, g greeted, host string, total *Result) (broken bool, cause error) {
 	s, err := g.openSession(host)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer s.close()
 	defer context.AfterFunc(ctx, func() { _ = s.conn.Close() })()
 	total.Unreachable = false
 	if err := t.applyListenerSettings(s, host, total); err != nil {
-		return err
+		return false, err
 	}
 	// Recipients beyond the node's limit are sent in further transactions.
-	var cause error
 	for _, todo := range groupRecipients(t.remaining, total.Unconfirmed) {
 		for len(todo) > 0 && !s.broken {
 			if todo, err = t.runTransaction(s, todo, total); err != nil {
@@ -166,7 +172,7 @@ func (t *transfer) submitTo(ctx context.Context, g greeted, host string, total *
 			}
 		}
 	}
-	return cause
+	return s.broken, cause
 }
 
 // groupRecipients returns the recipients that are in none of the sets, and then those of each set. A recipient in
@@ -205,6 +211,7 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 	replies, err := t.sendEnvelope(s, todo)
 	if err != nil {
 		s.broken = true
+		t.recordRejections(todo, replies, total)
 		return nil, err
 	}
 	if first := replies[0]; !first.Positive() {
@@ -223,10 +230,13 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 			}
 		}
 	}
+	if s.broken { // the content has not been sent, so nothing is unconfirmed
+		return nil, cause
+	}
 	deferred = append(deferred, todo[len(replies)-1:]...)
 	if len(accepted) == 0 {
 		_, err := s.runCommands("RSET")
-		s.broken = err != nil
+		s.broken = s.broken || err != nil
 		return nil, errors.Join(cause, err)
 	}
 	reply, err := s.sendData(t.content)
@@ -238,8 +248,25 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 	return deferred, errors.Join(cause, t.recordReply(accepted, reply, total))
 }
 
+// recordRejections records the recipients that the replies to an incomplete envelope have rejected permanently.
+func (t *transfer) recordRejections(todo []recipient, replies []mail.Reply, total *Result) {
+	if len(replies) == 0 {
+		return
+	}
+	if first := replies[0]; !first.Positive() {
+		_ = t.recordReply(todo, first, total) // the caller reports the lost connection
+		return
+	}
+	for i, reply := range replies[1:] {
+		if reply.Permanent() {
+			_ = t.recordReply(todo[i:i+1], reply, total) // only a temporary failure is an error
+		}
+	}
+}
+
 // sendEnvelope sends MAIL and the RCPT commands, and returns their replies. It omits the rest of the recipients once
-// the transaction is full, because every further transaction would offer all of them again.
+// the transaction is full, because every further transaction would offer all of them again. With an error, it returns
+// the replies that have arrived.
 func (t *transfer) sendEnvelope(s *session, todo []recipient) (replies []mail.Reply, err error) {
 	commands := []string{s.mailCommand(t.m, t.from, t.content)}
 	accepted := false
@@ -248,11 +275,11 @@ func (t *transfer) sendEnvelope(s *session, todo []recipient) (replies []mail.Re
 			commands = append(commands, s.rcptCommand(t.m, r.address))
 		}
 		latest, err := s.runCommands(commands...)
+		replies = append(replies, latest...)
 		if err != nil {
-			return nil, err
+			return replies, err
 		}
 		commands = nil
-		replies = append(replies, latest...)
 		latest = latest[len(latest)-len(batch):]
 		accepted = accepted || slices.ContainsFunc(latest, mail.Reply.Positive)
 		full := accepted && !slices.ContainsFunc(latest, func(r mail.Reply) bool { return !isOverLimit(r) })
@@ -301,20 +328,26 @@ func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.R
 	nodes := s.newGreetings(ctx)
 	defer nodes.close()
 	cause := errNoNodesLeft
+	var replies []mail.Reply
 	for {
 		g, err := nodes.next()
 		if err != nil {
 			return nil, cause
 		}
-		replies, err := s.verifyAt(g, sender, to)
+		latest, err := s.verifyAt(g, sender, to[len(replies):])
+		replies = append(replies, latest...)
 		if err == nil {
 			return replies, nil
+		}
+		if slices.ContainsFunc(latest, mail.Reply.Permanent) { // as in submitToNodes
+			nodes.reconnect(g.node)
 		}
 		cause = fmt.Errorf("%s: %w", g.node.Name, err)
 	}
 }
 
-// verifyAt sends MAIL and RCPT commands to one node and returns the RCPT replies.
+// verifyAt sends MAIL and RCPT commands to one node and returns the RCPT replies, with an error those that
+// have arrived.
 func (s *Sender) verifyAt(g greeted, from mail.Address, to []string) ([]mail.Reply, error) {
 	c, err := g.openSession(s.Host)
 	if err != nil {
@@ -328,18 +361,21 @@ func (s *Sender) verifyAt(g greeted, from mail.Address, to []string) ([]mail.Rep
 	if !first[0].Positive() {
 		return nil, replyError{first[0]}
 	}
-	replies := make([]mail.Reply, len(to))
-	for i, text := range to {
+	var replies []mail.Reply
+	for _, text := range to {
 		a, err := parseAddress(text)
 		if err != nil || a.IsNull() {
-			replies[i] = invalidAddressReply()
+			replies = append(replies, invalidAddressReply())
 			continue
 		}
 		reply, err := c.runCommands("RCPT TO:" + c.formatPath(a))
 		if err != nil {
-			return nil, err
+			return replies, err
 		}
-		replies[i] = reply[0]
+		if c.broken {
+			return replies, replyError{reply[0]}
+		}
+		replies = append(replies, reply[0])
 	}
 	return replies, nil
 }
