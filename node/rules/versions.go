@@ -2,7 +2,8 @@ package rules
 
 import (
 	"cmp"
-	"hash/maphash"
+	"fmt"
+	"hash/fnv"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -43,12 +44,10 @@ func (d *Directories) Versions() (all []TableVersion) {
 // OtherTablesVersion returns a number that changes with the files of the tables that Versions leaves out: directories,
 // files for each domain, and optional files. It examines every one of these files.
 func OtherTablesVersion(f *config.File) uint64 {
-	var sum maphash.Hash
-	sum.SetSeed(versionSeed)
+	sum := fnv.New64a()
 	add := func(path string) {
 		stamp, _ := filestamp.Stat(path) // zero for a missing file
-		_, _ = sum.WriteString(path)     // a hash never fails
-		maphash.WriteComparable(&sum, stamp)
+		fmt.Fprintln(sum, path, stamp)
 	}
 	for i := range f.Lookups {
 		switch l := &f.Lookups[i]; {
@@ -70,5 +69,3 @@ func OtherTablesVersion(f *config.File) uint64 {
 	}
 	return sum.Sum64()
 }
-
-var versionSeed = maphash.MakeSeed()
