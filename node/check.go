@@ -15,6 +15,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/founding/readable"
 	"quorumta/node/founding/setup"
@@ -30,11 +31,17 @@ var ErrPrinted = errors.New("printed")
 // Load loads and validates a configuration as a starting node does. Errors in the file are returned as
 // config.Faults.
 func Load(path, name string) (*config.File, error) {
-	f, err := config.Load(path, name)
+	f, _, err := loadForCheck(CheckOptions{Path: path, Node: name, memo: &memo.Store{}}) // without stand-ins, there is nothing to clean up
+	return f, err
+}
+
+// readConfig is like config.Load, with options.
+func readConfig(path string, o config.Options) (*config.File, error) {
+	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	return f, rules.Check(f)
+	return config.LoadWith(text, path, o)
 }
 
 // CheckOptions selects the configuration that CheckWith validates, and how.
@@ -49,6 +56,8 @@ type CheckOptions struct {
 	AllowDefects bool
 	// Baseline, if set, is a configuration file whose defects are not new. The default is what the node has accepted.
 	Baseline string
+
+	memo *memo.Store
 }
 
 // CheckResult counts the lines that CheckWith wrote besides errors.
@@ -73,7 +82,8 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 // with this file, it fails for the edits that a start would reject, and says what the node would run instead.
 func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
 	var printed strings.Builder
-	g := newGate(o.Path, o.Node, func(f *config.File) gate.Findings { return examineOnHost(f, nil) })
+	o.memo = &memo.Store{}
+	g := newGate(o.Path, o.Node, o.memo, func(f *config.File) gate.Findings { return examineOnHost(f, nil) })
 	var added []diagnostic.Finding
 	open := false
 	out := io.MultiWriter(w, &printed)
@@ -253,8 +263,10 @@ func areOldErrors(faults config.Faults, running *config.File) bool {
 func loadForCheck(o CheckOptions) (f *config.File, cleanup func(), err error) {
 	cleanup = func() {}
 	if !o.NoSecrets {
-		f, err = Load(o.Path, o.Node)
-		return f, cleanup, err
+		if f, err = readConfig(o.Path, config.Options{Node: o.Node, Memo: o.memo}); err != nil {
+			return nil, cleanup, err
+		}
+		return f, cleanup, rules.Check(f)
 	}
 	text, err := textfile.Read(o.Path)
 	if err != nil {
@@ -269,7 +281,7 @@ func loadForCheck(o CheckOptions) (f *config.File, cleanup func(), err error) {
 	if err != nil {
 		return nil, cleanup, fmt.Errorf("cannot create the temporary files that replace the secrets: %w", err)
 	}
-	f, err = loadText(text, o.Path, config.Options{Node: o.Node, StandIns: standIns})
+	f, err = loadText(text, o.Path, config.Options{Node: o.Node, StandIns: standIns, Memo: o.memo})
 	return f, cleanup, err
 }
 

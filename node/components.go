@@ -25,6 +25,7 @@ import (
 	"quorumta/internal/policy/filter"
 	"quorumta/internal/security/login/lockout"
 	"quorumta/internal/system/encryption/keysource"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/pressure"
 	"quorumta/internal/telemetry"
 	"quorumta/node/applications"
@@ -169,4 +170,6 @@ type node struct {
 	draining        atomic.Bool
 	inboundStopped  atomic.Bool
 	stoppingInbound sync.Mutex // held while the listeners close
+	// memo lets the steps of a configuration change share their parsed tables and expressions.
+	memo memo.Store
 }

@@ -37,7 +37,7 @@ func originalNeeds(f *config.File) []config.Need {
 // listPushedFiles returns the inventory of the configuration at path, which is being pushed. A file that the
 // running configuration already lacks does not count as required, so that it cannot block an unrelated change.
 func (n *node) listPushedFiles(path string) drift.Inventory {
-	f, err := config.Load(path, n.file.Node)
+	f, err := readConfig(path, config.Options{Node: n.file.Node, Memo: &n.memo})
 	if err != nil {
 		return nil // the check has reported it
 	}

@@ -85,6 +85,10 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 		fd.opened = built.opened
 		var p smtp.Policy
 		if p, err = compilePolicy(f); err == nil {
+			p.Clients.Fingerprint = func() (string, bool) {
+				tables, ok := built.opened.Fingerprint()
+				return f.Fingerprint() + tables, ok
+			}
 			fd.checkOpenRelay(f, &p)
 			fd.clients = p.Clients
 		}

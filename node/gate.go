@@ -15,6 +15,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/system/memo"
 	"quorumta/node/founding/setup"
 	"quorumta/node/internal/gate"
 	"quorumta/node/rollout"
@@ -22,23 +23,28 @@ import (
 )
 
 // newGate returns the validation of the configuration at path. name overrides the node's name, or is "".
-func newGate(path, name string, examine func(*config.File) gate.Findings) *gate.Gate {
+func newGate(path, name string, store *memo.Store, examine func(*config.File) gate.Findings) *gate.Gate {
+	load := func(text []byte, path string, o config.Options) (*config.File, error) {
+		o.Memo = store
+		return config.LoadWith(text, path, o)
+	}
 	build := func(text []byte, path string, o config.Options) (*config.File, gate.Findings, error) {
+		o.Memo = store
 		f, err := loadText(text, path, o)
 		if err != nil {
 			return nil, gate.Findings{}, err
 		}
 		return f, examine(f), nil
 	}
-	return gate.New(gate.Options{Path: path, Node: name, Build: build, Compare: changeFindings, Load: config.LoadWith, BeforeTrial: func(text []byte) ([]byte, error) {
+	return gate.New(gate.Options{Path: path, Node: name, Build: build, Compare: changeFindings, Load: load, Memo: store, BeforeTrial: func(text []byte) ([]byte, error) {
 		return rollout.BeforeTrial(path, text)
 	}})
 }
 
 // selectConfiguration switches to the configured user, and sets the configuration with which the node starts.
 func (n *node) selectConfiguration(ctx context.Context, path, name string) error {
-	g := newGate(path, name, n.examine)
-	if err := prepareStart(ctx, g, path, name); err != nil {
+	g := newGate(path, name, &n.memo, n.examine)
+	if err := prepareStart(ctx, g, path, name, &n.memo); err != nil {
 		return err
 	}
 	s, err := g.Select()
@@ -56,9 +62,9 @@ func (n *node) selectConfiguration(ctx context.Context, path, name string) error
 
 // prepareStart switches to the user of the configuration that the node will probably run, and fetches its pushed files.
 // The files are validated afterward, with that user's permissions.
-func prepareStart(ctx context.Context, g *gate.Gate, path, name string) error {
+func prepareStart(ctx context.Context, g *gate.Gate, path, name string, store *memo.Store) error {
 	f := g.Preselect(func(source gate.Source, text []byte) (*config.File, error) {
-		o := config.Options{Node: name, Stored: source == gate.LastConfirmed}
+		o := config.Options{Node: name, Stored: source == gate.LastConfirmed, Memo: store}
 		f, err := config.Decode(text, path, o)
 		if err == nil && source == gate.File && !setup.LacksPushedFiles(f) {
 			f, err = loadText(text, path, o)
@@ -160,7 +166,7 @@ func checkUserPermitted(f *config.File) config.Faults {
 // wireGate makes the node's tables and alias files pass the validation, and registers its metrics.
 func (n *node) wireGate() (err error) {
 	if n.pushes.selection == nil {
-		n.pushes.gate = newGate(n.file.Path(), n.file.Node, n.examine)
+		n.pushes.gate = newGate(n.file.Path(), n.file.Node, &n.memo, n.examine)
 	} else {
 		n.pushes.gate.Started(n.pushes.selection, n.log)
 	}
@@ -169,7 +175,7 @@ func (n *node) wireGate() (err error) {
 		return err
 	}
 	n.directories.Guard(g.Admit, g.RejectsTable)
-	n.aliases = rules.AliasFiles(n.log)
+	n.aliases = rules.AliasFiles(n.log, &n.memo)
 	n.aliases.Admit = g.Admit
 	meter := n.telemetry.Meter("config")
 	_, err = meter.Int64ObservableGauge("quorumta_config_rejected",

@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 	"quorumta/node/dialogue"
@@ -103,7 +104,7 @@ func newGuardedDirectory(t *testing.T, text, source string) *guardedDirectory {
 	d.write("ca.pem", string(ca.CertPEM))
 	d.write("ca.key", string(ca.KeyPEM))
 	d.write("zone", "@ 60 IN SOA ns ops 1 60 60 60 60\napps 60 IN A 192.0.2.1\nfar 60 IN A 192.0.2.1\ncorp 60 IN A 192.0.2.1\n")
-	d.gate = newGate(d.save(), "", func(f *config.File) gate.Findings { return examineOnHost(f, nil) })
+	d.gate = newGate(d.save(), "", &memo.Store{}, func(f *config.File) gate.Findings { return examineOnHost(f, nil) })
 	s, err := d.gate.Select()
 	d.must(err)
 	d.gate.Started(s, slog.New(slog.DiscardHandler))

@@ -21,6 +21,7 @@ var allIncidents = flag.Bool("incidents", false, "stage all incidents, instead o
 
 // stagedByDefault lists the tests that run without the flag. Each takes about ten seconds.
 var stagedByDefault = []string{
+	"TestChangeDoesNotParseUnchangedTable",
 	"TestIncidentsAreNotified/ExpiredPassword", "TestIncidentsAreNotified/LostQuorum", "TestRoutineEventsAreNotNotified",
 	"TestOfficeMistakesAreNotNotified/BusySmarthost", "TestOfficeMistakesAreNotNotified/BusyMX",
 	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusyMX0", "TestMailDeferredForADayIsNotified",

@@ -54,6 +54,7 @@ func (n *node) wirePushes() (err error) {
 	}
 	n.pushes.Rollout, err = rollout.Open(rollout.Options{
 		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Hazards: n.pushes.gate.Hazards, Gate: rolloutGate{n.pushes.gate, n}, Log: n.log,
+		Memo:   &n.memo,
 		Check:  n.checkPushedFile,
 		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, gate.Pushed, nil) },
 		Now:    n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
@@ -150,7 +151,7 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 		next = f
 		return n.judgeVersion(q, &defects)(f, found)
 	}
-	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.file.Node, Force: true}, &out, n.pushes.gate.LoadRunning, judge)
+	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.file.Node, Force: true, memo: &n.memo}, &out, n.pushes.gate.LoadRunning, judge)
 	if err == nil {
 		err = n.checkHost(next)
 	}

@@ -145,6 +145,9 @@ func (n *node) applyConfig(f *config.File) error {
 	if f.StoredFiles() != n.loaded.StoredFiles() {
 		n.ruleBuilder.keys = nil // for up to a second, the cache would return the keys of the previous version
 	}
+	for _, path := range aliasFiles(f) {
+		n.aliases.Revalidate(path)
+	}
 	deliver, err := n.installDeliveryRules(f)
 	if err != nil {
 		return err

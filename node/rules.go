@@ -88,7 +88,7 @@ func (b *ruleBuilder) build(f *config.File, env buildEnv) (x builtRules, err err
 // lookup tables must be open.
 func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (err error) {
 	if b.aliases == nil {
-		b.aliases = rules.AliasFiles(env.log)
+		b.aliases = rules.AliasFiles(env.log, f.Memo())
 	}
 	if b.logins == nil {
 		if b.logins, err = rules.NewLogins(env.log, env.meter("login"), smtp.ClientOf); err != nil {

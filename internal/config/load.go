@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/source"
 	"quorumta/internal/config/strict"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -46,6 +47,8 @@ type Options struct {
 	// Replaced lists the absolute paths of the files and directories that are read from below the directory Copies.
 	Replaced []string
 	Copies   string
+	// Memo, if set, shares parsed files and expressions with the other configurations that are loaded with it.
+	Memo *memo.Store
 }
 
 // LoadWith is like LoadText, with options.
@@ -62,6 +65,7 @@ func load(text []byte, path string, o Options, validate bool) (*File, error) {
 	}
 	keys := Schema()
 	errs := newDecoder(keys, path)
+	errs.Memo = o.Memo
 	if o.StandIns != nil {
 		errs.Environment.StandIn = variableStandIn(keys)
 	}
@@ -121,9 +125,10 @@ func decode(keys *schema.Schema, tree *source.Tree, d *strict.Decoder) *File {
 		return nil
 	}
 	f := Defaults()
-	f.sources = sources{files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment, positions: &positionIndex{}}
+	f.sources = sources{files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment, positions: &positionIndex{}, memo: d.Memo}
 	if tree.Root != nil {
 		f.digest = portable.Digest(keys, tree.Root)
+		f.ownDigest = portable.Hash(keys, portable.Filter(tree.Root, portable.LocalKeys(keys, tree.Root)))
 		d.Decode(effectiveKeys(keys, tree.Root), reflect.ValueOf(f).Elem(), "")
 	}
 	return f

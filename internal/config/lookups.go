@@ -29,6 +29,7 @@ func (f *File) hasLookup(name string) bool {
 // tables are bound later, by the code that loads them.
 func (c *checker) buildPolicyEnv() {
 	names := policy.Names{
+		Memo: c.Memo,
 		Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{}, Includes: map[string][]string{},
 		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.Referenced(), // only the variables that the file uses
 	}

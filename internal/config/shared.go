@@ -14,7 +14,7 @@ func (f *File) Shared() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	_, _, shared, err := portable.Split(Schema(), f.path, text)
+	_, _, shared, err := portable.Split(Schema(), f.path, text, f.memo)
 	if err != nil {
 		return nil, err
 	}

@@ -1,11 +1,15 @@
 package config
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 
 	"quorumta/internal/config/strict"
+	"quorumta/internal/system/memo"
 )
 
 // sources records where a configuration was read from.
@@ -16,7 +20,9 @@ type sources struct {
 	// ignored explains, by key path, which values were read only in part.
 	ignored map[string]string
 	// digest is the hash of the cluster-wide part.
-	digest      string
+	digest string
+	// ownDigest is the hash of the node-specific part.
+	ownDigest   string
 	environment *strict.Environment
 	// needs holds the paths in the values, and bases the results of BaseDir.
 	needs     []Need
@@ -28,6 +34,16 @@ type sources struct {
 	// certificateErrors is the result of CertificateErrors.
 	certificateErrors Faults
 	positions         *positionIndex
+	memo              *memo.Store
+}
+
+// Memo returns the Options.Memo with which f was loaded, for opening and examining its tables.
+func (f *File) Memo() *memo.Store { return f.memo }
+
+// Fingerprint returns a text that is the same for two loaded configurations only if all of their settings are. It does not
+// cover the files that they name, or the directories in which those are.
+func (f *File) Fingerprint() string {
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", f.digest, f.ownDigest, f.Node, os.Environ())))
 }
 
 // PerOwnClient returns the number of connections that one of our own clients may open.
@@ -53,8 +69,8 @@ func (f *File) Files() []string {
 // FileContaining returns the file that contains the value at a key path, or "" if the value came from an
 // environment variable.
 func (f *File) FileContaining(path string) string {
-	_, d, err := parse(Schema(), f.path)
-	if err != nil {
+	d := f.index().decoder
+	if d == nil {
 		return f.path
 	}
 	p, ok := d.Positions[path]

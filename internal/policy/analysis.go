@@ -61,7 +61,7 @@ func (z *Analyzer) Analyze(source string) *Analysis {
 	a := &Analysis{Text: "true", env: z.env}
 	if strings.TrimSpace(source) != "" {
 		a.Text = source
-		if tree, ok := parseWithoutMacros(source); ok {
+		if tree, ok := z.env.parse(syntaxKind, source); ok {
 			a = z.describe(tree.Expr(), tree.SourceInfo(), source)
 		}
 	}

@@ -103,12 +103,18 @@ func (s scope) compileCondition(expr string, groups []string) (*Condition, error
 	if strings.TrimSpace(expr) == "" {
 		return c, nil
 	}
-	checked, err := s.check(expr, groups, cel.BoolType)
+	x, err := s.shared(conditionKind, expr, groups, func() (*checkedExpression, error) {
+		checked, err := s.check(expr, groups, cel.BoolType)
+		if err != nil {
+			return nil, err
+		}
+		return s.detach(checked), nil
+	})
 	if err != nil {
 		return nil, err
 	}
-	c.quick = s.owner.quickCondition(checked.NativeRep().Expr())
-	c.program, err = s.compileProgram(checked)
+	c.quick = s.owner.quickCondition(x.tree.Expr())
+	c.program, err = s.compileProgram(x)
 	return c, err
 }
 
@@ -134,16 +140,16 @@ func (s scope) check(expr string, groups []string, want *cel.Type) (*cel.Ast, er
 }
 
 // compileProgram builds the program for a checked expression, with a cost limit unless it is provably cheap.
-func (s scope) compileProgram(checked *cel.Ast) (*program, error) {
+func (s scope) compileProgram(x *checkedExpression) (*program, error) {
 	options := []cel.ProgramOption{cel.EvalOptions(cel.OptOptimize)}
-	if !s.isCheap(checked) {
+	if !x.isCheap {
 		options = append(options, cel.CostLimit(maxCost))
 	}
-	p, err := s.env.Program(checked, options...)
+	p, err := s.env.PlanProgram(s.owner.attach(x), options...)
 	if err != nil {
 		return nil, CompileErrors{{Line: 1, Column: 1, Message: diagnose.Types(err.Error())}}
 	}
-	return &program{p, s.owner, needsLookup(checked.NativeRep().Expr())}, nil
+	return &program{p, s.owner, needsLookup(x.tree.Expr())}, nil
 }
 
 // isCheap reports whether the estimated cost is low enough to skip metering, which doubles the evaluation

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,11 +14,13 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/ext"
 
 	"quorumta/internal/policy/taint"
 	"quorumta/internal/policy/taintflow"
+	"quorumta/internal/system/memo"
 	"quorumta/mail"
 	"quorumta/mail/parts"
 )
@@ -45,6 +48,9 @@ type Env struct {
 	conditions, messages, reports, sites, addresses scope
 
 	outages outages
+	// sets holds the values of the networks and lists, by their names in expressions.
+	sets     map[string]ref.Val
+	retained retainedExpressions
 }
 
 // scope is a CEL environment and the names declared in it.
@@ -57,6 +63,8 @@ type scope struct {
 	content []string
 	// elsewhere lists the names of all scopes of the configuration, so that an error can say where one is available.
 	elsewhere []string
+	// declarations is the same for two scopes in which every expression has the same meaning.
+	declarations memo.Digest
 }
 
 // identifier matches a name that can follow "nets.". Expressions put a name with a dash in backticks.
@@ -97,6 +105,7 @@ func New(n Names) (*Env, error) {
 		nets: map[string]*binding[NetSet]{}, lists: map[string]*binding[NameSet]{}, lookups: map[string]*binding[Table]{},
 		hostname: n.Hostname, lookupType: cel.ObjectType("lookup", traits.ContainerType),
 	}
+	e.retained.shared = memo.CacheOf[expressionKey, checkedExpression](cmp.Or(n.Memo, &memo.Store{}))
 	netType, listType := cel.ObjectType("net", traits.ContainerType), cel.ObjectType("names", traits.ContainerType)
 	named, names, err := e.declareNames(n, netType, listType)
 	if err != nil {
@@ -134,6 +143,7 @@ func New(n Names) (*Env, error) {
 		if *s.into, err = e.newScope(base, names, s.variables); err != nil {
 			return nil, err
 		}
+		s.into.declarations = declarationsOf(s.into.names, n)
 	}
 	e.conditions.content = contentGroups
 	configured := []*scope{&e.conditions, &e.reports, &e.sites, &e.addresses}
@@ -155,7 +165,7 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 			bindAll(e.nets, map[string]NetSet{name: newStaticNetSet(prefixes)})
 		}
 		names = append(names, "nets."+name)
-		options = append(options, cel.Constant("nets."+name, netType, &netValue{opaque{name, netType}, e.nets[name]}))
+		options = append(options, e.declareSet("nets."+name, netType, &netValue{opaque{name, netType}, e.nets[name]}))
 	}
 	for name, items := range n.Includes {
 		bindAll(e.nets, map[string]NetSet{name: e.combineNets(items)})
@@ -167,7 +177,7 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 			bindAll(e.lists, map[string]NameSet{name: newStaticNameSet(entries)})
 		}
 		names = append(names, "lists."+name)
-		options = append(options, cel.Constant("lists."+name, listType, &listValue{opaque{name, listType}, e.lists[name]}))
+		options = append(options, e.declareSet("lists."+name, listType, &listValue{opaque{name, listType}, e.lists[name]}))
 	}
 	for _, name := range slices.Concat(n.Filters, n.Rates) {
 		errs = append(errs, CheckName(name))
@@ -186,7 +196,7 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 	}
 	e.BindHostnames(nil)
 	options = append(options,
-		cel.Constant("hostnames", listType, &listValue{opaque{"hostnames", listType}, &e.hostnames}),
+		e.declareSet("hostnames", listType, &listValue{opaque{"hostnames", listType}, &e.hostnames}),
 		cel.Constant("hostname", cel.StringType, types.String(n.Hostname)), cel.Constant("zone", cel.StringType, types.String(n.Zone)))
 	return options, names, errors.Join(errs...)
 }

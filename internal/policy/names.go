@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/netip"
 	"sync/atomic"
+
+	"quorumta/internal/system/memo"
 )
 
 // Names holds the names that the configuration defines for expressions.
@@ -24,6 +26,8 @@ type Names struct {
 	Zone string
 	// Environment holds the values of env.NAME.
 	Environment map[string]string
+	// Memo, if set, shares checked expressions with other environments.
+	Memo *memo.Store
 }
 
 // Table implements lookups.NAME. It must be safe for concurrent use, and must normalize case and spelling of

@@ -70,9 +70,14 @@ func (p Partial) Determines(t *Template) bool {
 // parse returns the syntax tree of expr.
 func (p Partial) parse(expr string) (*ast.AST, bool) {
 	if p.Precise {
-		return parseWithoutMacros(expr)
+		return p.Env.parse(syntaxKind, expr)
 	}
-	parsed, issues := p.Env.conditions.env.Parse(string(textfile.NormalizeUnquotedSpaces([]byte(expr))))
+	return p.Env.parse(macroKind, expr)
+}
+
+// parseWithMacros returns the syntax tree of an expression, and reports false for a syntax error.
+func (e *Env) parseWithMacros(expr string) (*ast.AST, bool) {
+	parsed, issues := e.conditions.env.Parse(string(textfile.NormalizeUnquotedSpaces([]byte(expr))))
 	if issues.Err() != nil {
 		return nil, false
 	}
@@ -100,7 +105,10 @@ func (p Partial) condition(e ast.Expr, info *ast.SourceInfo) (canMatch, canFail 
 			return (first && firstMatch) || (second && secondMatch), (first && firstFail) || (second && secondFail)
 		}
 	}
-	if source, err := parser.Unparse(e, info, parser.EscapeIdentifiers(true)); err == nil && p.isKnown(e) {
+	if !p.isKnown(e) {
+		return true, true
+	}
+	if source, err := parser.Unparse(e, info, parser.EscapeIdentifiers(true)); err == nil {
 		if c, err := p.Env.Condition(source, partialGroups...); err == nil {
 			if matched, err := c.Eval(p.Facts); err == nil {
 				return matched, !matched

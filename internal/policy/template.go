@@ -62,18 +62,23 @@ func (s scope) compilePrintable(expr string, groups []string) (textPrograms, err
 	if strings.TrimSpace(expr) == "" {
 		return textPrograms{}, CompileErrors{{Line: 1, Column: 1, Message: "expected an expression between ${ and }, such as ${rcpt.domain}"}}
 	}
+	return s.compilePrograms(printableKind, expr, groups, func() (*cel.Ast, error) { return s.checkPrintable(expr, groups) })
+}
+
+// checkPrintable is like check, but requires a result that can be formatted as a string.
+func (s scope) checkPrintable(expr string, groups []string) (*cel.Ast, error) {
 	checked, err := s.check(expr, groups, nil)
 	if err != nil {
-		return textPrograms{}, err
+		return nil, err
 	}
 	switch t := checked.OutputType(); t.Kind() {
 	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind, types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind: // printable
 	default:
 		if !t.IsExactType(ext.IPType) {
-			return textPrograms{}, CompileErrors{{Line: 1, Column: 1, Message: fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
+			return nil, CompileErrors{{Line: 1, Column: 1, Message: fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
 		}
 	}
-	return s.compilePrograms(expr, checked)
+	return checked, nil
 }
 
 // shiftErrors converts positions within an expression to positions within its template, given the text that

@@ -26,28 +26,41 @@ type textPrograms struct {
 
 // compileText compiles an expression that returns a string. The error is a CompileErrors.
 func (s scope) compileText(expr string, groups []string) (textPrograms, error) {
-	checked, err := s.check(expr, groups, cel.StringType)
+	return s.compilePrograms(textKind, expr, groups, func() (*cel.Ast, error) { return s.check(expr, groups, cel.StringType) })
+}
+
+// compilePrograms builds the plain, marking and fast-path forms of an expression, which check validates.
+func (s scope) compilePrograms(kind expressionKind, expr string, groups []string, check func() (*cel.Ast, error)) (textPrograms, error) {
+	x, err := s.shared(kind, expr, groups, func() (*checkedExpression, error) {
+		checked, err := check()
+		if err != nil {
+			return nil, err
+		}
+		return s.detachWithMarking(expr, checked)
+	})
 	if err != nil {
 		return textPrograms{}, err
 	}
-	return s.compilePrograms(expr, checked)
+	t := textPrograms{quick: s.owner.quickText(x.tree.Expr())}
+	if t.program, err = s.compileProgram(x); err == nil {
+		t.marking, err = s.compileProgram(x.marking)
+	}
+	return t, err
 }
 
-// compilePrograms builds the plain, marking and fast-path forms of a checked expression.
-func (s scope) compilePrograms(expr string, checked *cel.Ast) (textPrograms, error) {
+// detachWithMarking is like detach, and adds the form with taint markers.
+func (s scope) detachWithMarking(expr string, checked *cel.Ast) (*checkedExpression, error) {
 	optimizer, err := cel.NewStaticOptimizer(taintflow.Marking{Address: isWholeAddress})
 	if err != nil {
-		return textPrograms{}, CompileErrors{{Line: 1, Column: 1, Message: err.Error()}}
+		return nil, CompileErrors{{Line: 1, Column: 1, Message: err.Error()}}
 	}
 	rewritten, issues := optimizer.Optimize(s.env, checked)
 	if issues.Err() != nil {
-		return textPrograms{}, compileErrorsOf(expr, issues)
+		return nil, compileErrorsOf(expr, issues)
 	}
-	t := textPrograms{quick: s.owner.quickText(checked.NativeRep().Expr())}
-	if t.program, err = s.compileProgram(checked); err == nil {
-		t.marking, err = s.compileProgram(rewritten)
-	}
-	return t, err
+	x := s.detach(checked)
+	x.marking = s.detach(rewritten)
+	return x, nil
 }
 
 // Text compiles a non-empty expression that returns a string. Errors and groups are as for Condition.

@@ -97,7 +97,7 @@ func (r *Rollout) findBaseline(ctx context.Context, next scope.Part) (baseline, 
 			return b, nil
 		}
 		if own, err := r.snapshot(q); err == nil {
-			shared, err := scope.Parse(own.Text)
+			shared, err := scope.ParseCached(r.o.Memo, own.Text)
 			return baseline{Part: shared, runs: own.Runs, local: true}, err
 		}
 	}
@@ -105,7 +105,7 @@ func (r *Rollout) findBaseline(ctx context.Context, next scope.Part) (baseline, 
 	if err != nil {
 		return baseline{}, err
 	}
-	shared, err := scope.Parse(text)
+	shared, err := scope.ParseCached(r.o.Memo, text)
 	return baseline{Part: shared, runs: shared.Digest, local: true}, err
 }
 
@@ -130,7 +130,7 @@ func (r *Rollout) fetchSnapshot(ctx context.Context, q snapshotRequest) (baselin
 	if best.Text == nil {
 		return baseline{}, cluster.ErrNoContent
 	}
-	shared, err := scope.Parse(best.Text)
+	shared, err := scope.ParseCached(r.o.Memo, best.Text)
 	if err != nil {
 		return baseline{}, err
 	}

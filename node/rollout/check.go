@@ -21,7 +21,7 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	if err := r.refuseInFileMode(); err != nil {
 		return out, err
 	}
-	shared, err := scope.Parse(c.Text)
+	shared, err := scope.ParseCached(r.o.Memo, c.Text)
 	if err == nil {
 		err = r.fetchFiles(ctx, shared.Files)
 	}

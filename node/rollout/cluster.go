@@ -142,7 +142,7 @@ func (r *Rollout) loadItem(ctx context.Context, x cluster.Item) (scope.Part, err
 	if err != nil {
 		return scope.Part{}, err
 	}
-	return scope.Parse(content)
+	return scope.ParseCached(r.o.Memo, content)
 }
 
 // textOf returns the text of the configuration x or, if its number is 0, of the one that this node runs.

@@ -197,12 +197,12 @@ func (r *Rollout) Describe(text []byte) (diff string, caveats []string, err erro
 
 // load loads the shared part of text together with this node's own settings, and also returns their merged text.
 func (r *Rollout) load(text []byte) (*config.File, []byte, error) {
-	shared, err := scope.Parse(text)
+	shared, err := scope.ParseCached(r.o.Memo, text)
 	if err != nil {
 		return nil, nil, err
 	}
 	merged, first := scope.Merge(r.ownSettings(), shared, "the configuration that is being compared")
-	f, err := config.LoadText(merged, r.pushedPath(), r.o.Node.Name())
+	f, err := config.LoadWith(merged, r.pushedPath(), config.Options{Node: r.o.Node.Name(), Memo: r.o.Memo})
 	if err != nil {
 		return nil, nil, errors.New(remapPositions(err.Error(), r.pushedPath(), r.o.File, first, r.ownSettings()))
 	}

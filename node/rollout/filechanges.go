@@ -17,7 +17,7 @@ import (
 
 // fileNames returns the paths of the files of the configuration with this text. A witness does not know them.
 func (r *Rollout) fileNames(ctx context.Context, text []byte) (names []string, err error) {
-	shared, err := scope.Parse(text)
+	shared, err := scope.ParseCached(r.o.Memo, text)
 	if err != nil || r.o.Witness || r.fetchFiles(ctx, shared.Files) != nil {
 		return nil, nil // the settings can still be shown
 	}
@@ -33,7 +33,7 @@ func (r *Rollout) fileNames(ctx context.Context, text []byte) (names []string, e
 
 // diffFiles describes how the files of after differ from those of the configuration with the text before.
 func (r *Rollout) diffFiles(ctx context.Context, before []byte, after scope.Part) (string, error) {
-	old, err := scope.Parse(before)
+	old, err := scope.ParseCached(r.o.Memo, before)
 	if err != nil || old.Files == after.Files {
 		return "", err
 	}

@@ -121,7 +121,7 @@ func (r *Rollout) findHazards(out *checkResponse, own, current, shared scope.Par
 		text = []byte(state.Text) // a reload may already have activated the change
 	}
 	var previous *config.File
-	if version, err := scope.Parse(text); err == nil && version.Files != "" {
+	if version, err := scope.ParseCached(r.o.Memo, text); err == nil && version.Files != "" {
 		if previous, err = r.inspect(version); err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func (r *Rollout) isRejected() bool { return r.o.Gate != nil && r.o.Gate.Rejects
 func (r *Rollout) readLoaded() (own, shared scope.Part, err error) {
 	if r.o.Gate != nil {
 		if text := r.o.Gate.Substitute(); text != nil {
-			return scope.SplitFile(r.o.File, text)
+			return scope.SplitCached(r.o.Memo, r.o.File, text)
 		}
 	}
 	return scope.Read(r.o.File)
@@ -66,14 +66,14 @@ func (r *Rollout) canKeepEdits(version scope.Part) bool {
 	if err != nil || !fileset.HasID(text) {
 		return false
 	}
-	_, edited, err := scope.SplitFile(r.o.File, text)
+	_, edited, err := scope.SplitCached(r.o.Memo, r.o.File, text)
 	return err != nil || edited.Settings != version.Settings
 }
 
 // installFilesLocked installs a version with KeepEdits. The node goes on with its running settings.
 func (r *Rollout) installFilesLocked(ctx context.Context, v workingcopy.Version) error {
 	own, running := r.loadedParts()
-	shared, err := scope.Parse([]byte(fileset.WithID(string(running.Text), v.Shared.Files)))
+	shared, err := scope.ParseCached(r.o.Memo, []byte(fileset.WithID(string(running.Text), v.Shared.Files)))
 	if err != nil {
 		return err
 	}

@@ -32,6 +32,7 @@ import (
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/rpc"
 	"quorumta/node/internal/drift"
 )
@@ -91,6 +92,8 @@ type Options struct {
 	RolledBack func(ctx context.Context, number uint64, reason string)
 	Now        func() time.Time
 	Log        *slog.Logger
+	// Memo, if set, shares parsed files with the node.
+	Memo *memo.Store
 
 	// Foretell and TakenBack are used only by New, in place of a nil Preview and RolledBack.
 	Foretell  func(ctx context.Context, text []byte) (*api.Forecast, error)

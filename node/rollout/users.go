@@ -54,7 +54,7 @@ func (r *Rollout) currentVersion(ctx context.Context, h *history) (scope.Part, e
 	if err != nil {
 		return scope.Part{}, err
 	}
-	return scope.Parse(text)
+	return scope.ParseCached(r.o.Memo, text)
 }
 
 // compareUsers returns how a version changes the credentials. It needs a full node.
@@ -195,5 +195,5 @@ func (r *Rollout) keepUsers(ctx context.Context, h *history, shared scope.Part) 
 	if err != nil {
 		return shared, fmt.Errorf("cannot keep the current users: %w", err)
 	}
-	return scope.Parse([]byte(fileset.WithID(string(shared.Text), merged)))
+	return scope.ParseCached(r.o.Memo, []byte(fileset.WithID(string(shared.Text), merged)))
 }

@@ -20,7 +20,7 @@ func (v *tableReview) unusableActions() (out []diagnostic.Finding) {
 	if i := slices.IndexFunc(f.Routers, func(r config.Router) bool { return r.Name == filter.Name }); i >= 0 {
 		filter = &f.Routers[i]
 	}
-	checkFilter := nextHopChecker(f, filter)
+	checkFilter, filterCriteria := nextHopChecker(f, filter)
 	var conditions []string
 	checked := map[string]bool{}
 	for _, r := range slices.Concat(f.Policy.Connect, f.Policy.RCPT, f.Policy.Content) {
@@ -30,9 +30,10 @@ func (v *tableReview) unusableActions() (out []diagnostic.Finding) {
 				continue
 			}
 			checked[name] = true
-			isTested := v.testedValues(name, conditions)
-			out = append(out, v.invalidValues(name, func(text string) error {
-				if policy.IsPlainRefusal(text) || isTested(text) {
+			tested := v.testedValues(name, conditions)
+			criteria := fmt.Sprintf("action %q %q %s", r.Name, tested, filterCriteria)
+			out = append(out, v.invalidValues(name, criteria, func(text string) error {
+				if policy.IsPlainRefusal(text) || tested.match(text) {
 					return nil
 				}
 				return checkAction(r.Name, text, checkFilter)
@@ -57,21 +58,25 @@ func checkAction(rule, text string, checkFilter func(string) error) error {
 	return checkFilter(action.Next)
 }
 
-// testedValues returns a function that reports whether one of the expressions that use a table quotes the start of a
-// value. Such a value has a meaning of its own, and probably never becomes an action or a next hop.
-func (v *tableReview) testedValues(table string, expressions []string) func(value string) bool {
-	var quoted []string
+// quotedTexts are the string literals of the expressions that use a table.
+type quotedTexts []string
+
+// testedValues returns the literals of those expressions that use a table.
+func (v *tableReview) testedValues(table string, expressions []string) (quoted quotedTexts) {
 	for _, expr := range expressions {
 		if a := v.analyzer.Analyze(expr); a.Uses("lookups." + table) {
 			quoted = append(quoted, a.Literals...)
 		}
 	}
-	quoted = slices.DeleteFunc(quoted, func(text string) bool { return text == "" })
-	return func(value string) bool {
-		word, _, _ := strings.Cut(value, " ")
-		transport, _, _ := strings.Cut(word, ":")
-		return slices.ContainsFunc(quoted, func(text string) bool {
-			return strings.EqualFold(text, value) || strings.EqualFold(text, word) || strings.EqualFold(strings.TrimSuffix(text, ":"), transport)
-		})
-	}
+	return slices.DeleteFunc(quoted, func(text string) bool { return text == "" })
+}
+
+// match reports whether one of the texts is the start of a value. Such a value has a meaning of its own, and probably
+// never becomes an action or a next hop.
+func (q quotedTexts) match(value string) bool {
+	word, _, _ := strings.Cut(value, " ")
+	transport, _, _ := strings.Cut(word, ":")
+	return slices.ContainsFunc(q, func(text string) bool {
+		return strings.EqualFold(text, value) || strings.EqualFold(text, word) || strings.EqualFold(strings.TrimSuffix(text, ":"), transport)
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"quorumta/internal/policy/table"
 	"quorumta/internal/security/login/hash"
 	"quorumta/internal/system/fips"
+	"quorumta/node/internal/tablecheck"
 )
 
 // directHashLookup matches an expression that returns a table's value for the login unchanged.
@@ -43,10 +44,25 @@ func (v *tableReview) hashFindings() (found []diagnostic.Finding) {
 		if !ok {
 			continue
 		}
-		for e := range table.Values(file) {
-			if problem := hashProblem(e.Text, row); problem != "" {
-				found = append(found, lineFinding(e.File, e.Line, e.Key, problem, false))
+		type key struct {
+			backend string
+			plain   bool
+		}
+		find := func(t table.Table) []tablecheck.Problem { return findUnusableHashes(t, row) }
+		for path, problems := range table.Derive(file, key{row.Name, row.Plain}, find) {
+			for _, p := range problems {
+				found = append(found, lineFinding(path, p.Line, p.Entry, p.Message, false))
 			}
+		}
+	}
+	return found
+}
+
+// findUnusableHashes returns the entries that a backend cannot use. Their positions have only a line.
+func findUnusableHashes(t table.Table, row config.Login) (found []tablecheck.Problem) {
+	for e := range table.Values(t) {
+		if problem := hashProblem(e.Text, row); problem != "" {
+			found = append(found, tablecheck.Problem{Position: tablecheck.Position{Line: e.Line}, Message: problem, Entry: e.Key})
 		}
 	}
 	return found

@@ -1,19 +1,16 @@
 package rules
 
 import (
-	"bytes"
-	"strings"
 	"time"
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/config/diagnostic"
-	"quorumta/internal/system/textfile"
 )
 
 // includedFindings returns the findings about empty alias files, and about the files that aliases include.
 func (v *tableReview) includedFindings() (out []diagnostic.Finding) {
 	f := v.file
-	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
+	files := aliases.Files{Now: time.Now, Memo: f.Memo(), Told: func(path string, errs []aliases.LineProblem) {
 		out = append(out, aliasLineFindings(path, errs)...)
 	}}
 	seen := map[string]bool{}
@@ -22,23 +19,17 @@ func (v *tableReview) includedFindings() (out []diagnostic.Finding) {
 			continue
 		}
 		for _, path := range r.Redirect.Files {
-			text, err := textfile.Read(path)
-			switch {
-			case err != nil || seen[path]:
+			table := v.Aliases(path)
+			if table == nil || seen[path] {
 				continue
-			case len(bytes.TrimSpace(text)) == 0:
-				out = append(out, lineFinding(path, 0, "empty", "the file is empty, so it defines no aliases", false))
 			}
 			seen[path] = true
-			if !bytes.Contains(text, []byte(":include:")) {
-				continue
+			if table.IsBlank() {
+				out = append(out, lineFinding(path, 0, "empty", "the file is empty, so it defines no aliases", false))
 			}
-			table, _ := aliases.ParseTable(string(text))
-			for _, e := range table.All {
-				if strings.Contains(e.Items, ":include:") {
-					unreadable := checkIncludes(&files, path, e, seen) // it also appends to out
-					out = append(out, unreadable...)
-				}
+			for _, e := range table.Includes() {
+				unreadable := checkIncludes(&files, path, e, seen) // it also appends to out
+				out = append(out, unreadable...)
 			}
 		}
 	}

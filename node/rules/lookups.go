@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -24,6 +25,7 @@ import (
 	"quorumta/internal/policy/lookup/sqldb"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/system/dependency"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -153,7 +155,7 @@ func (d *Directories) Open(f *config.File) (*Opened, error) {
 func (o *Opened) openAll(f *config.File) error {
 	var all config.Faults
 	one := func(key, path string, l lookups.Lookup, single bool) *Table {
-		x, err := o.d.openTable(key, l, single)
+		x, err := o.d.openTable(f.Memo(), key, l, single)
 		var errs config.Faults
 		switch {
 		case err == nil:
@@ -195,6 +197,20 @@ func (o *Opened) openAll(f *config.File) error {
 	return nil
 }
 
+// Fingerprint returns a text that identifies the loaded content of the local tables. It reports false if lookups read files.
+func (o *Opened) Fingerprint() (text string, ok bool) {
+	var all strings.Builder
+	for _, key := range slices.Sorted(maps.Keys(o.next)) {
+		if t := o.next[key].table.Here; t != nil {
+			if text, ok = table.Fingerprint(t); !ok {
+				return "", false
+			}
+			all.WriteString(key + "=" + text + " ")
+		}
+	}
+	return all.String(), true
+}
+
 // Activate activates the tables. Replaced ones are closed once their queries must have finished.
 func (o *Opened) Activate() {
 	if o.done {
@@ -232,14 +248,14 @@ func (o *Opened) Discard() {
 
 // openTable returns the open table with these settings, or a new one. With single, each line of its file is an
 // entry.
-func (d *Directories) openTable(key string, l lookups.Lookup, single bool) (directory, error) {
+func (d *Directories) openTable(store *memo.Store, key string, l lookups.Lookup, single bool) (directory, error) {
 	x := directory{settings: l}
 	old, open := d.open[key]
 	if l.Local() {
-		if open && reflect.DeepEqual(old.settings, l) && (old.table.Here.Fresh() || d.isRejected(key)) {
+		if open && reflect.DeepEqual(old.settings, l) && (d.isRejected(key) || table.IsUnchanged(old.table.Here)) {
 			return old, nil
 		}
-		t, err := openGuardedTable(&l, single, d.admit)
+		t, err := openGuardedTable(store, &l, single, d.admit)
 		if err != nil {
 			return x, err
 		}

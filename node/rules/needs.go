@@ -6,12 +6,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/config"
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -35,7 +37,7 @@ func Needs(f *config.File) []config.Need {
 		}
 		all = append(all, n)
 		if strings.Contains(n.Key, ".redirect.files[") || aliasTables[n.Path] {
-			all = appendIncluded(all, n, included)
+			all = appendIncluded(f.Memo(), all, n, included)
 		}
 	}
 	return all
@@ -55,7 +57,7 @@ func namedInTable(f *config.File, n config.Need) (all []config.Need, ok bool) {
 	if l == nil || strings.Contains(n.Pattern, `\`) {
 		return nil, false
 	}
-	values, ok := tableValues(l)
+	values, ok := tableValues(f, l)
 	slices.Sort(values)
 	for _, text := range slices.Compact(values) {
 		file := n
@@ -71,7 +73,7 @@ func namedInTable(f *config.File, n config.Need) (all []config.Need, ok bool) {
 }
 
 // tableValues returns the values of an inline table or a plain table file.
-func tableValues(l *lookups.Lookup) (values []string, ok bool) {
+func tableValues(f *config.File, l *lookups.Lookup) (values []string, ok bool) {
 	if l.Pairs != nil {
 		for pair := range strings.FieldsSeq(*l.Pairs) {
 			_, value, _ := strings.Cut(pair, "=")
@@ -82,7 +84,7 @@ func tableValues(l *lookups.Lookup) (values []string, ok bool) {
 	if l.File == "" || l.Form == "patterns" { // the value of a pattern can refer to its groups
 		return nil, false
 	}
-	t, err := openLocalTable(l, false)
+	t, err := openLocalTable(f.Memo(), l, false)
 	if err != nil {
 		return nil, false
 	}
@@ -101,7 +103,7 @@ func tableValues(l *lookups.Lookup) (values []string, ok bool) {
 
 // appendIncluded adds the files that an alias table or an :include: file includes, at any depth, unless they
 // are in seen.
-func appendIncluded(all []config.Need, from config.Need, seen map[string]bool) []config.Need {
+func appendIncluded(store *memo.Store, all []config.Need, from config.Need, seen map[string]bool) []config.Need {
 	text, err := textfile.Read(from.Path)
 	if err != nil || !bytes.Contains(text, []byte(":include:")) {
 		return all
@@ -110,19 +112,20 @@ func appendIncluded(all []config.Need, from config.Need, seen map[string]bool) [
 	if from.Via != "" {
 		items, _, _ = aliases.ParseFile(string(text))
 	} else {
-		entries, _ := aliases.ParseTable(string(text))
-		for _, e := range entries.All {
-			if strings.Contains(e.Items, ":include:") {
-				more, _ := aliases.Parse(e.Items) // Aliases reports the errors
-				items = append(items, more...)
-			}
+		entries, err := (&aliases.Files{Now: time.Now, Memo: store}).Table(from.Path)
+		if err != nil { // a lookup table need not be a usable alias file
+			entries, _ = aliases.ParseTable(string(text))
+		}
+		for _, e := range entries.Includes() {
+			more, _ := aliases.Parse(e.Items) // Aliases reports the errors
+			items = append(items, more...)
 		}
 	}
 	for _, item := range items {
 		if item.Kind == aliases.Include && !seen[item.Text] {
 			seen[item.Text] = true
 			n := config.Need{Key: from.Key, Written: item.Text, Path: filepath.Clean(item.Text), Kind: schema.File, Via: from.Path}
-			all = appendIncluded(append(all, n), n, seen)
+			all = appendIncluded(store, append(all, n), n, seen)
 		}
 	}
 	return all

@@ -20,13 +20,16 @@ func (v *tableReview) unusableNextHops() (out []diagnostic.Finding) {
 	for i := range f.Routers {
 		r := &f.Routers[i]
 		conditions = append(conditions, r.If)
-		check := nextHopChecker(f, r)
 		for _, host := range append(slices.Concat(r.Hosts...), r.Fallback...) {
+			if !config.HasExpression(host) {
+				continue
+			}
+			check, criteria := nextHopChecker(f, r)
 			if m := valueLookup.FindStringSubmatch(host); m != nil {
 				name := strings.Trim(m[2], "`")
-				isTested := v.testedValues(name, conditions)
-				out = append(out, v.invalidValues(name, func(text string) error {
-					if isTested(text) {
+				tested := v.testedValues(name, conditions)
+				out = append(out, v.invalidValues(name, fmt.Sprintf("hop %q %q %s", host, tested, criteria), func(text string) error {
+					if tested.match(text) {
 						return nil
 					}
 					return check(m[1] + text + m[4])
@@ -34,7 +37,7 @@ func (v *tableReview) unusableNextHops() (out []diagnostic.Finding) {
 				continue
 			}
 			t, err := f.Env().Template(host, config.RouterFacts()...)
-			if err != nil || !config.HasExpression(host) || strings.Contains(host, "lookups.") || !constant.Determines(t) {
+			if err != nil || strings.Contains(host, "lookups.") || !constant.Determines(t) {
 				continue
 			}
 			text, _ := t.Eval(&policy.Facts{}) // the check of the next hops reports a failure
@@ -46,14 +49,16 @@ func (v *tableReview) unusableNextHops() (out []diagnostic.Finding) {
 	return out
 }
 
-// nextHopChecker returns a function that validates the result of an expression in the hosts of r.
-func nextHopChecker(f *config.File, r *config.Router) func(text string) error {
+// nextHopChecker returns a function that validates the result of an expression in the hosts of r, and a
+// description of the settings that it depends on.
+func nextHopChecker(f *config.File, r *config.Router) (check func(text string) error, criteria string) {
 	c := compiler{env: f.Env()}
 	compiled := route.Router{Transport: r.Transport, Port: DefaultPort(f, r.Transport), Find: route.HostOptions{Texts: c.compileHosts(f, r)}}
+	criteria = fmt.Sprintf("%q %q %d %#v", r.Name, r.Transport, compiled.Port, compiled.Find.Texts.Transports)
 	return func(text string) error {
 		if err := compiled.CheckNextHop(text); err != nil {
 			return fmt.Errorf("router %s cannot use this next hop, and defers the mail: %w", r.Name, err)
 		}
 		return nil
-	}
+	}, criteria
 }

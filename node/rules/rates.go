@@ -98,26 +98,39 @@ func (v *tableReview) unusableLimits() (out []diagnostic.Finding) {
 			if err := check(m[3]); m[3] != "" && err != nil {
 				out = append(out, f.DefectAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error(), m[3]))
 			}
-			out = append(out, v.invalidValues(strings.Trim(m[2], "`"), check)...)
+			out = append(out, v.invalidValues(strings.Trim(m[2], "`"), fmt.Sprintf("limit %q %#v", r.Name, l), check)...)
 		}
 	}
 	return out
 }
 
-// invalidValues returns a defect for each value of the named local table for which check fails.
-func (v *tableReview) invalidValues(name string, check func(text string) error) (out []diagnostic.Finding) {
+// invalidValues returns a defect for each value of the named local table for which check fails. criteria must describe
+// all settings that check depends on.
+func (v *tableReview) invalidValues(name, criteria string, check func(text string) error) (out []diagnostic.Finding) {
+	type key struct{ criteria string }
 	index := slices.IndexFunc(v.file.Lookups, func(l lookups.Lookup) bool { return l.Name == name })
+	find := func(t table.Table) []tablecheck.Problem { return findInvalidValues(t, check) }
+	for path, problems := range table.Derive(v.Lookup(name), key{criteria}, find) {
+		for _, p := range problems {
+			p.Position = tablecheck.LookupPosition(index, path, p.Line)
+			out = append(out, v.locate(p))
+		}
+	}
+	return out
+}
+
+// findInvalidValues returns the values for which check fails. Their positions have only a line.
+func findInvalidValues(t table.Table, check func(text string) error) (found []tablecheck.Problem) {
 	valid := map[string]bool{} // a large table usually has few distinct values
-	for a := range table.Values(v.Lookup(name)) {
+	for a := range table.Values(t) {
 		if valid[a.Text] {
 			continue
 		}
 		if err := check(a.Text); err != nil {
-			at := tablecheck.LookupPosition(index, a.File, a.Line)
-			out = append(out, v.locate(tablecheck.Problem{Position: at, Message: err.Error(), Entry: a.Key + " " + a.Text, Harmful: true}))
+			found = append(found, tablecheck.Problem{Position: tablecheck.Position{Line: a.Line}, Message: err.Error(), Entry: a.Key + " " + a.Text, Harmful: true})
 		} else if len(valid) < maxCachedValues {
 			valid[a.Text] = true
 		}
 	}
-	return out
+	return found
 }

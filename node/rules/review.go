@@ -119,7 +119,7 @@ func (v *tableReview) List(name string) table.Table {
 // open is like openLocalTable, but returns nil after an error, which the dry run reports.
 func (v *tableReview) open(key string, l *lookups.Lookup, single bool) table.Table {
 	if _, known := v.tables[key]; !known {
-		t, err := openLocalTable(l, single)
+		t, err := openLocalTable(v.file.Memo(), l, single)
 		if err != nil {
 			t = nil
 		}
@@ -134,7 +134,7 @@ func (v *tableReview) Aliases(path string) *aliases.Table {
 	if known {
 		return x.table
 	}
-	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
+	files := aliases.Files{Now: time.Now, Memo: v.file.Memo(), Told: func(path string, errs []aliases.LineProblem) {
 		x.errors = append(x.errors, aliasLineFindings(path, errs)...)
 	}}
 	t, err := files.Table(path)

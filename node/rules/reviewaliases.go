@@ -7,6 +7,7 @@ import (
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -41,14 +42,21 @@ func (v *tableReview) firstForeignAlias(r *config.Router, table *aliases.Table) 
 	if v.analyzer.Analyze(r.If).Text != "rcpt.domain in hostnames" || r.Redirect.Key != "" {
 		return "", 0
 	}
-	for name, e := range table.All {
-		_, domain, qualified := strings.Cut(name, "@")
-		if qualified && domain != "localhost" && !strings.EqualFold(domain, v.file.Hostname) && (key == "" || e.Line < line) {
-			key = name
-			line = e.Line
-		}
+	type foreignTo struct{ hostname string }
+	type alias struct {
+		key  string
+		line int
 	}
-	return key, line
+	first := memo.Derive(table.Derived(), foreignTo{v.file.Hostname}, func() (first alias) {
+		for name, e := range table.All {
+			_, domain, qualified := strings.Cut(name, "@")
+			if qualified && domain != "localhost" && !strings.EqualFold(domain, v.file.Hostname) && (first.key == "" || e.Line < first.line) {
+				first = alias{name, e.Line}
+			}
+		}
+		return first
+	})
+	return first.key, first.line
 }
 
 // aliasLineFindings converts the problems of an alias file or an included file.

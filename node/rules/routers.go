@@ -13,11 +13,12 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
 	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/system/memo"
 )
 
 // AliasFiles returns a cache of alias files that can be shared across reloads. It logs errors in them.
-func AliasFiles(log *slog.Logger) *aliases.Files {
-	return &aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
+func AliasFiles(log *slog.Logger, store *memo.Store) *aliases.Files {
+	return &aliases.Files{Now: time.Now, Memo: store, Told: func(path string, errs []aliases.LineProblem) {
 		for _, failure := range errs {
 			log.Warn("aliases: " + path + ":" + failure.String())
 		}
@@ -29,7 +30,7 @@ func AliasFiles(log *slog.Logger) *aliases.Files {
 func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slog.Logger) (*route.Table, error) {
 	o.Hostname = f.Hostname
 	if o.Files == nil {
-		o.Files = AliasFiles(log)
+		o.Files = AliasFiles(log, f.Memo())
 	}
 	rewrites, err := Rewrites(f)
 	if err != nil {

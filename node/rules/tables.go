@@ -19,6 +19,7 @@ import (
 	"quorumta/internal/policy/lookup"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/system/memo"
 	"quorumta/mail"
 )
 
@@ -145,13 +146,13 @@ func toAliasSyntax(text string) string {
 
 // openLocalTable opens a table in a file, a directory or inline pairs. With single, each line of the file is
 // an entry.
-func openLocalTable(l *lookups.Lookup, single bool) (table.Table, error) {
-	return openGuardedTable(l, single, nil)
+func openLocalTable(store *memo.Store, l *lookups.Lookup, single bool) (table.Table, error) {
+	return openGuardedTable(store, l, single, nil)
 }
 
 // openGuardedTable is like openLocalTable, with a value for table.Options.Admit.
-func openGuardedTable(l *lookups.Lookup, single bool, admit func(path string) error) (table.Table, error) {
-	o := table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, Subdomains: l.Subdomains, Find: l.Find, Single: single, Admit: admit}
+func openGuardedTable(store *memo.Store, l *lookups.Lookup, single bool, admit func(path string) error) (table.Table, error) {
+	o := table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, Subdomains: l.Subdomains, Find: l.Find, Single: single, Admit: admit, Memo: store}
 	switch {
 	case l.Dir != "":
 		return table.OpenDir(l.Dir)

@@ -98,7 +98,7 @@ func (u *upgradeReview) bareKeys(r *config.Redirect) (keys []string, complete bo
 			keys = append(keys, key)
 		}
 	}
-	files := aliases.Files{Now: time.Now, Told: func(string, []aliases.LineProblem) {}}
+	files := aliases.Files{Now: time.Now, Memo: u.Memo(), Told: func(string, []aliases.LineProblem) {}}
 	for _, path := range r.Files {
 		t, err := files.Table(path)
 		if err != nil {

@@ -23,6 +23,9 @@ type Clients struct {
 	Listeners map[string]bool
 	// Samples are addresses that the rules mention. They stand in for senders and recipients that are not known.
 	Samples []mail.Address
+	// Fingerprint, if not nil, identifies the rules and the current content of their tables, so that callers can cache results.
+	// It reports false if it cannot.
+	Fingerprint func() (string, bool)
 
 	// keepsHeldEntries keeps decidePermission from looking past the entries of tables that say HOLD.
 	keepsHeldEntries bool

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorumta/internal/system/filestamp"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -40,6 +41,8 @@ type Files struct {
 	// Admit, if set, returns an error if a changed alias file must not replace its loaded version. Alias files then
 	// stay cached until Evict is called.
 	Admit func(path string) error
+	// Memo, if set, shares parsed files with its other users.
+	Memo *memo.Store
 
 	mu    sync.Mutex
 	known map[fileKey]*file
@@ -59,6 +62,9 @@ type file struct {
 	lastUsed time.Time // time of the last use
 	table    *Table
 	text     string // content of an included file
+	// parsed is the source of table and text, and digest that of the file's bytes.
+	parsed *parsedFile
+	digest memo.Digest
 	// replaced is when this version replaced an older one, or zero.
 	replaced time.Time
 	// rejected is the stamp of a later version that was not admitted. Files.mu guards it.
@@ -82,6 +88,18 @@ func (f *Files) Lookup(path string, keys ...string) (key string, e Entry, ok boo
 
 // Preload starts loading a file in the background. Any error is reported by later lookups.
 func (f *Files) Preload(path string) { _, _, _ = f.refresh(fileKey{path: path}) }
+
+// Revalidate makes the next use of an alias file reload it, if an edit has preserved its size and modification time.
+func (f *Files) Revalidate(path string) {
+	u := fileKey{path: path}
+	digest, err := f.Memo.FileDigest(path)
+	stamp, _ := filestamp.Stat(path) // the zero stamp matches no file
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if x := f.known[u]; x != nil && err == nil && x.stamp == stamp && x.digest != digest {
+		x.stamp = filestamp.Stamp{}
+	}
+}
 
 // Evict evicts an alias file from the cache.
 func (f *Files) Evict(path string) {
@@ -287,38 +305,56 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 		before.rejected = filestamp.Of(info)
 		return before, nil
 	}
-	text, err := os.ReadFile(u.path)
-	if err != nil {
+	p, digest, err := memo.LoadFile(f.Memo, u.path, u.list, func(raw []byte) *parsedFile { return parseFile(raw, u.list) })
+	if err != nil && !errors.Is(err, memo.ErrChanging) {
 		return nil, err
 	}
-	if int64(len(text)) != info.Size() {
+	if err != nil || p.size != info.Size() {
 		if before == nil {
 			return nil, errors.New(u.path + ": the file changed while it was being read")
 		}
 		return before, nil
 	}
-	text = textfile.Decode(text)
+	if p.unusable != "" {
+		return nil, errors.New(u.path + ":" + p.unusable)
+	}
+	if f.Told != nil && len(p.problems) > 0 {
+		f.Told(u.path, slices.Clone(p.problems))
+	}
+	return &file{stamp: filestamp.Of(info), table: p.table, text: p.text, parsed: p, digest: digest}, nil
+}
+
+// parsedFile is the immutable result of parsing a file. All files with the same content share it.
+type parsedFile struct {
+	size     int64
+	table    *Table
+	text     string
+	problems []LineProblem
+	// unusable, unless it is "", follows the path and a colon in the error about the file.
+	unusable string
+}
+
+// parseFile parses the bytes of an alias file or of an included list.
+func parseFile(raw []byte, isList bool) *parsedFile {
+	p := &parsedFile{size: int64(len(raw))}
+	text := textfile.Decode(raw)
 	if textfile.IsErrorPage(text) {
-		return nil, errors.New(u.path + ": the file contains a web page instead of aliases; check the job that downloads it")
+		p.unusable = " the file contains a web page instead of aliases; check the job that downloads it"
+		return p
 	}
 	text = textfile.NormalizeSpaces(text)
-	errs := encodingErrors(text)
-	x := &file{stamp: filestamp.Of(info)}
 	var more []LineProblem
-	if u.list {
-		x.text = string(text)
-		_, more, _ = ParseFile(x.text) // Include reports the error when the list is used
+	if isList {
+		p.text = string(text)
+		_, more, _ = ParseFile(p.text) // Include reports the error when the list is used
 	} else {
-		x.table, more = ParseTable(string(text))
-		if mostlyInvalid(len(x.table.index), x.table.invalidLines) {
-			return nil, fmt.Errorf("%s:%s (%d invalid lines, %d valid)", u.path, more[0], x.table.invalidLines, len(x.table.index))
+		p.table, more = ParseTable(string(text))
+		if mostlyInvalid(len(p.table.index), p.table.invalidLines) {
+			p.unusable = fmt.Sprintf("%s (%d invalid lines, %d valid)", more[0], p.table.invalidLines, len(p.table.index))
 		}
 	}
-	errs = append(errs, more...)
-	if f.Told != nil && len(errs) > 0 {
-		f.Told(u.path, errs)
-	}
-	return x, nil
+	p.problems = append(encodingErrors(text), more...)
+	return p
 }
 
 // encodingErrors returns a fault for lines that are not UTF-8, since their entries can never match.

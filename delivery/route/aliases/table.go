@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"quorumta/internal/system/memo"
 	"quorumta/mail"
 )
 
@@ -29,6 +30,7 @@ type Table struct {
 	invalidLines int
 	// unparsable holds the line of each entry whose items are invalid, by its key.
 	unparsable map[string]int
+	derived    memo.Results
 }
 
 // indexEntry is an index entry: the hash of a key and the entry's offset and line.
@@ -99,6 +101,29 @@ func (t *Table) Census() (entries, skipped int, deferred map[string]int) {
 	return len(t.index), t.invalidLines, t.unparsable
 }
 
+// Derived returns the store for the results of examining the table, which all files with its content share.
+func (t *Table) Derived() *memo.Results { return &t.derived }
+
+// Includes returns the entries that may include a file, ordered by line. The caller must not change them.
+func (t *Table) Includes() []Entry {
+	type key struct{}
+	return memo.Derive(&t.derived, key{}, func() (found []Entry) {
+		if !strings.Contains(t.text, ":include:") {
+			return nil
+		}
+		for _, e := range t.All {
+			if strings.Contains(e.Items, ":include:") {
+				found = append(found, e)
+			}
+		}
+		slices.SortFunc(found, func(a, b Entry) int { return cmp.Compare(a.Line, b.Line) })
+		return found
+	})
+}
+
+// IsBlank reports whether the file has only white space.
+func (t *Table) IsBlank() bool { return strings.TrimSpace(t.text) == "" }
+
 // isQuotedList reports whether an item looks like several addresses that a spreadsheet has quoted as one cell.
 func isQuotedList(i Item) bool {
 	return strings.Contains(i.Address.Local, "@") && strings.ContainsAny(i.Address.Local, ",;")
@@ -118,9 +143,13 @@ func (t *Table) Find(key string) (Entry, bool) {
 
 // All iterates over the entries in no particular order, skipping duplicates.
 func (t *Table) All(yield func(key string, e Entry) bool) {
-	for _, p := range t.index {
+	for i, p := range t.index {
 		key, e := t.entryAt(p)
-		if first, _ := t.Find(key); first.Line == e.Line && !yield(key, e) {
+		first := e
+		if i > 0 && t.index[i-1].hash == p.hash {
+			first, _ = t.Find(key)
+		}
+		if first.Line == e.Line && !yield(key, e) {
 			return
 		}
 	}

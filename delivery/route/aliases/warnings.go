@@ -5,11 +5,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/memo"
 )
 
 // Warnings returns warnings about entries that Postfix or Exim would handle differently. owned is set if the
-// router itself sets the error address for lists.
+// router itself sets the error address for lists. The caller must not change the result.
 func (t *Table) Warnings(owned bool) []LineProblem {
+	type key struct{ owned bool }
+	return memo.Derive(&t.derived, key{owned}, func() []LineProblem { return t.findWarnings(owned) })
+}
+
+// findWarnings implements Warnings.
+func (t *Table) findWarnings(owned bool) []LineProblem {
 	var warnings []LineProblem
 	var owners []LineProblem
 	for key, e := range t.All {

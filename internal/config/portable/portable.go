@@ -19,6 +19,7 @@ import (
 	"quorumta/internal/config/source"
 	"quorumta/internal/config/strict"
 	"quorumta/internal/system/lazyregexp"
+	"quorumta/internal/system/memo"
 )
 
 // Nodes exchange the shared configuration with legacy key names, because a member that has
@@ -33,11 +34,12 @@ var renamedLine = lazyregexp.New(`(?m)^` + renamedComment + `(.*)$`)
 const MergeCommentPrefix = "# From here on "
 
 // Split parses text, the content of the file at path, into a mapping with its node-specific keys and one with
-// all others. Includes are expanded, but environment variables are not. d has the positions of the nodes.
-func Split(keys *schema.Schema, path string, text []byte) (d *strict.Decoder, node, shared *yaml.Node, err error) {
+// all others. Includes are expanded, but environment variables are not. d has the positions of the nodes. store may be nil.
+func Split(keys *schema.Schema, path string, text []byte, store *memo.Store) (d *strict.Decoder, node, shared *yaml.Node, err error) {
 	plain := func(string) strict.Form { return strict.Plain }
 	d = &strict.Decoder{ // include paths may contain variables
 		File: path, Positions: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Environment: strict.NewEnvironment(os.LookupEnv, plain),
+		Memo: store,
 	}
 	renamed := RenamedKeys(text)
 	if renamed != nil {

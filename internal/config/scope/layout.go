@@ -57,7 +57,7 @@ func foldEntry(path string, text []byte, key, content *yaml.Node) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	_, node, shared, err := portable.Split(config.Schema(), path, entry)
+	_, node, shared, err := portable.Split(config.Schema(), path, entry, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -12,9 +12,9 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/portable"
-	"quorumta/internal/config/schema"
 	"quorumta/internal/config/strict"
 	"quorumta/internal/config/yamledit"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -31,8 +31,8 @@ type Part struct {
 	Settings string
 	// Files is the ID of the pushed files that the part names, or "".
 	Files string
-	// origins maps a line and column in written to the position in the source file.
-	origins map[[2]int]string
+	// origins is nil if the part is empty.
+	origins *origins
 	// tree holds the part's keys, whose positions are in source. shareable holds those sections of a node-specific
 	// part's file that are currently cluster-wide.
 	tree, shareable *yaml.Node
@@ -49,21 +49,34 @@ func Read(path string) (node, shared Part, err error) {
 	return SplitFile(path, text)
 }
 
+// receivedName replaces the path in messages about a configuration that was received as text.
+const receivedName = "the shared configuration"
+
 // Parse parses a shared part received from another node. Node-specific keys are dropped.
 func Parse(text []byte) (Part, error) {
-	_, shared, err := Split(text)
+	return ParseCached(nil, text)
+}
+
+// ParseCached is like Parse, but reuses the results in store.
+func ParseCached(store *memo.Store, text []byte) (Part, error) {
+	_, shared, err := SplitCached(store, receivedName, text)
 	return shared, err
 }
 
 // Split is like Read for a configuration that was received as text.
 func Split(text []byte) (node, shared Part, err error) {
-	return SplitFile("the shared configuration", text)
+	return SplitFile(receivedName, text)
 }
 
 // SplitFile parses text, the content of the file at path, into its node-specific and shared parts.
 func SplitFile(path string, text []byte) (node, shared Part, err error) {
+	return SplitCached(nil, path, text)
+}
+
+// SplitCached is like SplitFile, but reuses the results in store.
+func SplitCached(store *memo.Store, path string, text []byte) (node, shared Part, err error) {
 	keys := config.Schema()
-	d, nodeKeys, sharedKeys, err := portable.Split(keys, path, text)
+	d, nodeKeys, sharedKeys, err := portable.Split(keys, path, text, store)
 	if err != nil {
 		return node, shared, err
 	}
@@ -73,69 +86,6 @@ func SplitFile(path string, text []byte) (node, shared Part, err error) {
 	node.shareable = portable.Filter(sharedKeys, keys.IsLocal)
 	shared, err = encode(keys, d, sharedKeys)
 	return node, shared, err
-}
-
-// encode converts a mapping to a Part.
-func encode(keys *schema.Schema, d *strict.Decoder, n *yaml.Node) (p Part, err error) {
-	p = Part{Digest: portable.Hash(keys, n), origins: map[[2]int]string{}, tree: n, source: d}
-	p.Settings = portable.Hash(keys, portable.Filter(n, func(name string) bool { return name != config.PushedFilesKey }))
-	if len(n.Content) == 0 {
-		return p, nil
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == config.PushedFilesKey {
-			p.Files = n.Content[i+1].Value
-		}
-	}
-	if p.written, err = portable.Marshal(n); err != nil {
-		return p, err
-	}
-	if p.Text, err = portable.MarshalLegacy(keys, n); err != nil {
-		return p, err
-	}
-	var reparsed yaml.Node
-	if err := yaml.Unmarshal(p.written, &reparsed); err != nil || len(reparsed.Content) == 0 {
-		return p, fmt.Errorf("internal error: cannot extract the cluster-wide settings: the result is not valid YAML: %w", err)
-	}
-	p.recordOrigins(d, n, reparsed.Content[0])
-	return p, nil
-}
-
-// recordOrigins fills p.origins by walking the source tree and its re-parsed copy in parallel.
-func (p *Part) recordOrigins(d *strict.Decoder, from, to *yaml.Node) {
-	at, target := d.At(from), new(strict.Decoder).At(to)
-	file := at.File
-	if file == "" {
-		file = d.File
-	}
-	if at.Line > 0 {
-		p.origins[[2]int{target.Line, target.Column}] = fmt.Sprintf("%s:%d:%d", file, at.Line, at.Column)
-		if _, has := p.origins[[2]int{target.Line, 0}]; !has {
-			p.origins[[2]int{target.Line, 0}] = fmt.Sprintf("%s:%d", file, at.Line)
-		}
-	}
-	for i := range min(len(from.Content), len(to.Content)) {
-		p.recordOrigins(d, from.Content[i], to.Content[i])
-	}
-}
-
-// Origin returns the source position of a line and column in the part: file:line:column, or file:line if the
-// column is 0 or no value starts there.
-func (p Part) Origin(line, column int) (location string, ok bool) {
-	if location, ok = p.origins[[2]int{line, column}]; !ok {
-		location, ok = p.origins[[2]int{line, 0}]
-	}
-	return location, ok
-}
-
-// ComesFrom reports whether an included file has supplied any of the part's settings.
-func (p Part) ComesFrom(file string) bool {
-	for _, location := range p.origins {
-		if strings.HasPrefix(location, file+":") {
-			return true
-		}
-	}
-	return false
 }
 
 // Beside returns the node-specific part p as it goes with another shared part: without the sections that this one

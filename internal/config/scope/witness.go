@@ -31,7 +31,7 @@ func (p Part) ForWitness() (Part, error) {
 		return Part{}, err
 	}
 	keys := config.Schema()
-	d, _, all, err := portable.Split(keys, "the shared configuration", p.Text)
+	d, _, all, err := portable.Split(keys, "the shared configuration", p.Text, nil)
 	if err != nil {
 		return Part{}, err
 	}

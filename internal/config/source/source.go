@@ -2,10 +2,8 @@
 package source
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,22 +82,21 @@ func (r *reader) parseDocument(f *file, text []byte) *yaml.Node {
 		return nil
 	}
 	text = textfile.NormalizeUnquotedSpaces(text)
-	var doc, second yaml.Node
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
-	if err := decoder.Decode(&doc); err != nil && !errors.Is(err, io.EOF) {
+	doc, err := parseYAML(r.Memo, text)
+	if err != nil {
 		m := strict.FindSyntaxError(text, err)
 		m.File = top
 		r.AddError(m.Position, "invalid YAML: "+m.Message, m.Hint)
 		return nil
 	}
-	if len(doc.Content) == 0 {
+	root := doc.root
+	if root == nil {
 		return nil
 	}
-	root := doc.Content[0]
-	if err := decoder.Decode(&second); err == nil {
-		r.recordSourceFile(&second, top)
-		r.AddError(r.At(&second), "the file contains more than one YAML document", "remove the --- separator")
-	} else if !errors.Is(err, io.EOF) {
+	if doc.second != nil {
+		r.recordSourceFile(doc.second, top)
+		r.AddError(r.At(doc.second), "the file contains more than one YAML document", "remove the --- separator")
+	} else if doc.continues {
 		r.AddError(strict.Position{File: top, Line: endOfDocument(text, root), Column: 1}, "the file continues after the end of the YAML document",
 			`remove the "..." or "---" line, and start all top-level keys in the same column`)
 	}

@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/system/memo"
 )
 
 // Scalar is implemented by types that are parsed from a single string.
@@ -49,6 +50,8 @@ type Shorthand interface {
 // Decoder converts a YAML tree to a Go value. It continues after an error, so that all errors are reported
 // together, and records each value's position.
 type Decoder struct {
+	// Memo, if set, caches the parsed files and what is built from them.
+	Memo *memo.Store
 	// File is the name of the main file, as shown in errors.
 	File string
 	// Positions maps a key path, such as "routers[0].hosts", to its position.

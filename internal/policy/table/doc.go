@@ -11,6 +11,8 @@
 // an IPv6 address make no difference. Lookup tries the exact key, and with Query.Fallbacks also its fallback
 // keys, most specific first.
 //
+// Files with the same content and format share one parsed form, so opening an unchanged file again is cheap.
+//
 // Lookups are safe for concurrent use, and a file is reloaded atomically. One goroutine calls Poll
 // periodically. If a file has become invalid or empty, Look reports that and the loaded version stays in use.
 package table

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"quorumta/internal/system/filestamp"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -37,8 +38,9 @@ type version struct {
 	summary Summary
 	// skipped lists the invalid lines.
 	skipped, ineffective LineErrors
-	// text is retained only if one of those lists has been truncated.
-	text []byte
+	// parsed is the source of the fields above, and digest that of the file's bytes.
+	parsed *parsedFile
+	digest memo.Digest
 }
 
 // Open loads a table from a file. Errors in the file are a LineError or LineErrors.
@@ -113,7 +115,7 @@ func (f *File) Poll() error {
 	if err == nil {
 		err = f.reload(now, s)
 	}
-	if errors.Is(err, errChanging) {
+	if errors.Is(err, memo.ErrChanging) {
 		f.pending = filestamp.Stamp{}
 		return nil
 	}
@@ -136,7 +138,7 @@ func (f *File) reload(now *version, s filestamp.Stamp) error {
 		return err
 	}
 	if v.stamp != s {
-		return errChanging
+		return memo.ErrChanging
 	}
 	if reason := cmp.Or(v.summary.Damage(now.summary), v.summary.Unfinished(now.summary)); reason != "" && f.o.Admit == nil {
 		return LineError{File: f.path, Message: "the file " + reason}
@@ -146,39 +148,27 @@ func (f *File) reload(now *version, s filestamp.Stamp) error {
 	return nil
 }
 
-// errChanging reports that the file changed while it was being read.
-var errChanging = errors.New("the file changed while it was being read: try again")
-
-// read reads and parses the file.
+// read loads the file. It parses it unless the same content is already in use.
 func (f *File) read() (*version, error) {
 	s, err := f.stat()
 	if err != nil {
 		return nil, err
 	}
-	text, err := textfile.Read(f.path)
-	if err != nil {
+	form := format{f.o.Form, f.o.Tag, f.o.Single}
+	p, digest, err := memo.LoadFile(f.o.Memo, f.path, form, form.parseFile)
+	if err != nil && !errors.Is(err, memo.ErrChanging) {
 		return nil, f.readError(err)
 	}
-	if after, err := f.stat(); err != nil || after != s {
-		return nil, fmt.Errorf("%s: %w", f.path, errChanging)
+	if after, gone := f.stat(); err != nil || gone != nil || after != s {
+		return nil, fmt.Errorf("%s: %w", f.path, memo.ErrChanging)
 	}
-	if no := checkIsText(text); len(no) > 0 {
-		return nil, (&errorCollector{list: no}).forFile(f.path)
+	if p.content == nil {
+		return nil, p.errs.forFile(f.path)
 	}
-	text = textfile.NormalizeSpaces(text)
-	c, errs, warnings := parse(text, f.o, false)
-	if errs.count() > 0 && c.size() == 0 {
-		return nil, errs.forFile(f.path)
-	}
-	warnAboutEncoding(text, &errs, &warnings)
-	v := &version{
-		content: c, stamp: s, summary: Summarize(text, c.size(), errs.count()),
-		skipped: errs.forFile(f.path), ineffective: warnings.forFile(f.path),
-	}
-	if errs.more+warnings.more > 0 {
-		v.text = text
-	}
-	return v, nil
+	return &version{
+		content: p.queriedWith(f.o), stamp: s, summary: p.summary,
+		skipped: p.errs.forFile(f.path), ineffective: p.warnings.forFile(f.path), parsed: p, digest: digest,
+	}, nil
 }
 
 // warnAboutEncoding adds a warning for the valid lines in a legacy encoding, which may be in text that is never used.

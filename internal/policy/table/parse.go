@@ -1,6 +1,10 @@
 package table
 
-import "strings"
+import (
+	"strings"
+
+	"quorumta/internal/system/memo"
+)
 
 // Form is the format of a table file.
 type Form uint8
@@ -35,6 +39,8 @@ type Options struct {
 	// Admit returns an error if Poll must not load the changed file at path. If it is nil, Poll compares the Summary
 	// with that of the loaded version.
 	Admit func(path string) error
+	// Memo, if set, shares parsed files with its other users.
+	Memo *memo.Store
 }
 
 // content is the parsed form of a file.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"iter"
 
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -104,17 +105,25 @@ func Problems(t Table) (skipped, ineffective LineErrors) {
 	}
 	for _, f := range filesOf(t) {
 		v := f.current.Load()
-		if v.text == nil {
-			skipped = append(skipped, v.skipped...)
-			ineffective = append(ineffective, v.ineffective...)
-			continue
-		}
-		_, errs, warnings := parse(v.text, f.o, true)
-		warnAboutEncoding(v.text, &errs, &warnings)
+		errs, warnings := v.parsed.allProblems(f.o)
 		skipped = append(skipped, errs.forFile(f.path)...)
 		ineffective = append(ineffective, warnings.forFile(f.path)...)
 	}
 	return skipped, ineffective
+}
+
+// allProblems returns the errors and the warnings without truncating them. o must have the file's format.
+func (p *parsedFile) allProblems(o Options) (errs, warnings errorCollector) {
+	if p.errs.more+p.warnings.more == 0 {
+		return p.errs, p.warnings
+	}
+	type key struct{}
+	both := memo.Derive(&p.derived, key{}, func() [2]errorCollector {
+		_, errs, warnings := parse(p.text, o, true)
+		warnAboutEncoding(p.text, &errs, &warnings)
+		return [2]errorCollector{errs, warnings}
+	})
+	return both[0], both[1]
 }
 
 // visitTexts implements File.Texts.
@@ -186,7 +195,18 @@ func Scan(path string, o Options, visit func(key, value string)) {
 		return
 	}
 	text, _ := textfile.Read(path)
-	text = textfile.NormalizeSpaces(text)
+	scanText(textfile.NormalizeSpaces(text), o, visit)
+}
+
+// ScanLoaded is like Scan for the loaded files of a table.
+func ScanLoaded(t Table, visit func(key, value string)) {
+	for _, f := range filesOf(t) {
+		scanText(f.current.Load().parsed.text, f.o, visit)
+	}
+}
+
+// scanText implements Scan for the text of a file.
+func scanText(text []byte, o Options, visit func(key, value string)) {
 	for at := 0; ; {
 		_, entry, after, ok := nextEntry(text, at, o.Single)
 		if !ok {

@@ -39,11 +39,11 @@ func (r *review) compareVersion(previous *config.File) (found []string) {
 	before := *cmp.Or(r.previous.Profile, o.profile())
 	if previous != nil {
 		before.Keys = hazard.ReadSigningKeys(previous).Usable()
-		for _, in := range inputsOf(previous) {
+		for _, in := range inputsOf(previous, r.g.o.Memo) {
 			stored[in.home] = in
 		}
 	}
-	for _, in := range inputsOf(o.file) {
+	for _, in := range inputsOf(o.file, r.g.o.Memo) {
 		if (in.aliases || len(in.tables) > 0) && (in.isStored() || o.file.PushedFiles == "") {
 			found = append(found, r.compareStoredFiles(in, stored[in.home])...)
 		}

@@ -17,6 +17,7 @@ import (
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -28,13 +29,14 @@ type input struct {
 	// tables holds the ways in which its files are parsed, by the name of the table.
 	tables  map[string]table.Options
 	aliases bool
+	memo    *memo.Store
 	// excluded reports whether a file in the directory is none of its own.
 	excluded func(path string) bool
 }
 
 // inputsOf returns the inputs of f. They omit the node's own keys, databases, and files outside the configuration's
 // directory other than tables.
-func inputsOf(f *config.File) (all []*input) {
+func inputsOf(f *config.File, store *memo.Store) (all []*input) {
 	if f.Cluster.Witness {
 		return nil
 	}
@@ -49,7 +51,7 @@ func inputsOf(f *config.File) (all []*input) {
 		id := filepath.Join(n.Path, n.Pattern)
 		in := byPath[id]
 		if in == nil {
-			in = &input{Need: n, home: n.Path, tables: map[string]table.Options{}, excluded: excluded}
+			in = &input{Need: n, home: n.Path, tables: map[string]table.Options{}, excluded: excluded, memo: store}
 			if !filepath.IsAbs(n.Written) {
 				in.home = filepath.Join(filepath.Dir(f.Path()), n.Written)
 			}
@@ -185,6 +187,7 @@ func (in *input) parse(path string, v *version) error {
 	}
 	entries, invalid := 0, 0
 	for _, options := range in.tables {
+		options.Memo = in.memo
 		t, err := table.Open(path, options)
 		if err != nil {
 			return err
@@ -193,7 +196,7 @@ func (in *input) parse(path string, v *version) error {
 		invalid += t.Summary().InvalidLines
 	}
 	if in.aliases {
-		t, err := (&aliases.Files{Now: time.Now}).Table(path)
+		t, err := (&aliases.Files{Now: time.Now, Memo: in.memo}).Table(path)
 		if err != nil {
 			return err
 		}

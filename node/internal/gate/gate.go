@@ -24,6 +24,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lastgood"
+	"quorumta/internal/system/memo"
 	"quorumta/node/internal/relaycheck"
 )
 
@@ -40,6 +41,8 @@ type Options struct {
 	Load    func(text []byte, path string, o config.Options) (*config.File, error)
 	// BeforeTrial returns the text with which a node must start instead of an unconfirmed one, and otherwise nil.
 	BeforeTrial func(text []byte) ([]byte, error)
+	// Memo, if set, is the store with which Build and Load share parsed tables.
+	Memo *memo.Store
 }
 
 // Findings describe a configuration that could be loaded.

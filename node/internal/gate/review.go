@@ -65,7 +65,7 @@ func (r *review) run() error {
 	if err != nil {
 		return err
 	}
-	r.inputs = inputsOf(declared)
+	r.inputs = inputsOf(declared, r.g.o.Memo)
 	r.stamps = map[string]string{}
 	r.files = map[string]version{}
 	r.changed = map[*input][]string{}

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
-	"quorumta/internal/policy/table"
+	"quorumta/internal/system/memo"
 	"quorumta/mail"
 	"quorumta/smtp/rules"
 )
@@ -25,6 +25,15 @@ const (
 
 // reference matches a string literal, or the name of a list or table, in an expression.
 var reference = regexp.MustCompile(`"([^"]*)"|'([^']*)'|\b(lists|lookups)\.(\w+|` + "`[^`]+`)")
+
+// references returns the matches of reference in an expression. The caller must not change them.
+func references(f *config.File, expr string) [][]string {
+	type key string
+	matches, _ := memo.CacheOf[key, [][]string](f.Memo()).Get(key(expr), func() (*[][]string, error) { // it cannot fail
+		return new(reference.FindAllStringSubmatch(expr, -1)), nil
+	})
+	return *matches
+}
 
 // patternArgument matches a call of matches, and captures the prefix of a raw string and the regular expression.
 var patternArgument = regexp.MustCompile(`\bmatches\((?:[^,"']*,)?\s*([rR]?)(?:"([^"]*)"|'([^']*)')`)
@@ -63,14 +72,16 @@ func expressions(f *config.File) []string {
 func sampleAddresses(f *config.File) []mail.Address {
 	all := expressions(f)
 	actions := map[string]bool{"RELAY": true, "OK": true}
-	for _, m := range reference.FindAllStringSubmatch(strings.Join(all, "\n"), -1) {
-		actions[actionOf(m[1]+m[2])] = true
+	for _, expr := range all {
+		for _, m := range references(f, expr) {
+			actions[actionOf(m[1]+m[2])] = true
+		}
 	}
 	var domains, relaying, words []mail.Address
 	tables := map[string]map[entryClass][]string{}
 	for _, expr := range all {
 		forgeable := isForgeable(expr)
-		for _, m := range reference.FindAllStringSubmatch(expr, -1) {
+		for _, m := range references(f, expr) {
 			keys := map[entryClass][]string{{}: {m[1] + m[2]}}
 			if m[3] != "" {
 				if tables[m[0]] == nil {
@@ -117,6 +128,9 @@ func samplePatterns(f *config.File) (samples []mail.Address) {
 
 // patternTexts returns a text that matches each regular expression in an expression.
 func patternTexts(expr string) (texts []string) {
+	if !strings.Contains(expr, "matches(") {
+		return nil
+	}
 	for _, m := range patternArgument.FindAllStringSubmatch(expr, -1) {
 		pattern := m[2] + m[3]
 		if m[1] == "" {
@@ -142,7 +156,7 @@ func sampleLocalParts(f *config.File) (samples []mail.Address) {
 				domains = append(domains, a.Domain)
 			}
 		}
-		for _, m := range reference.FindAllStringSubmatch(expr, -1) {
+		for _, m := range references(f, expr) {
 			texts = append(texts, m[1]+m[2])
 		}
 		for _, local := range texts {
@@ -235,60 +249,76 @@ func shapeOf(key string) string {
 // sampleKeys returns the alphabetically first keys of each class in a list or a local table, so that the order of its
 // lines does not matter. kind is "lists" or "lookups".
 func sampleKeys(f *config.File, kind, name string, actions map[string]bool) map[entryClass][]string {
-	samples := map[entryClass][]string{}
 	for _, l := range f.Lookups {
 		if kind == "lookups" && l.Name == name && l.Form == "nets" {
-			return samples
+			return map[entryClass][]string{}
 		}
 	}
-	visitEntries(f, kind, name, func(key, value string) {
-		if isNumeric(key) {
-			return
+	source := entriesOf(f, kind, name)
+	type byEveryAction struct{}
+	all := summarize(source, byEveryAction{}, func(entries scanFunc) classSamples { return sampleClasses(entries, nil) })
+	if all == nil {
+		type byActions struct{ actions string }
+		key := byActions{strings.Join(slices.Sorted(maps.Keys(actions)), " ")}
+		all = summarize(source, key, func(entries scanFunc) classSamples { return sampleClasses(entries, actions) })
+	}
+	samples := classSamples{}
+	add := func(class entryClass, key string) {
+		if !actions[class.action] {
+			class.action = ""
 		}
-		class := entryClass{shape: shapeOf(key)}
-		if action := actionOf(value); actions[action] {
-			class.action = action
-		}
-		limit := samplesPerClass
-		if class.action == "RELAY" {
-			limit = relaySamples
-		}
-		if i, repeated := slices.BinarySearch(samples[class], key); i < limit && !repeated {
-			keys := slices.Insert(samples[class], i, key)
-			samples[class] = keys[:min(len(keys), limit)]
+		samples.add(class, key)
+	}
+	source.scanInline(func(key, value string) {
+		if !isNumeric(key) {
+			add(entryClass{actionOf(value), shapeOf(key)}, key)
 		}
 	})
+	for class, keys := range all {
+		for _, key := range keys {
+			add(class, key)
+		}
+	}
 	return samples
 }
 
-// visitEntries calls visit for each entry of a list or a local table. A pattern is replaced by a text that it matches.
-func visitEntries(f *config.File, kind, name string, visit func(key, value string)) {
-	if list := f.Lists[name]; kind == "lists" && list != nil {
-		for _, key := range list.List {
-			visit(key, "")
-		}
-		table.Scan(list.File, table.Options{Single: true}, visit)
-		return
+// classSamples holds the alphabetically first keys of each class.
+type classSamples map[entryClass][]string
+
+// add records a key, if it is among the first of its class.
+func (s classSamples) add(class entryClass, key string) {
+	limit := samplesPerClass
+	if class.action == "RELAY" {
+		limit = relaySamples
 	}
-	for _, l := range f.Lookups {
-		switch {
-		case l.Name != name:
-		case l.Pairs != nil:
-			for pair := range strings.FieldsSeq(*l.Pairs) {
-				if i := strings.IndexAny(pair, "=:"); i > 0 {
-					visit(pair[:i], pair[i+1:])
-				}
-			}
-		case l.Form == "patterns":
-			table.Scan(l.File, table.Options{Form: table.Patterns}, func(pattern, value string) {
-				if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil {
-					visit(matchingText(parsed.Simplify()), value)
-				}
-			})
-		default:
-			table.Scan(l.File, table.Options{Tag: l.Tag}, visit)
-		}
+	keys := s[class]
+	if i, repeated := slices.BinarySearch(keys, key); i < limit && !repeated {
+		keys = slices.Insert(keys, i, key)
+		s[class] = keys[:min(len(keys), limit)]
 	}
+}
+
+// maxClasses limits the classes of a table in which every action is distinguished.
+const maxClasses = 10_000
+
+// sampleClasses samples the entries, and distinguishes the given actions. If those are nil, it distinguishes all, so that the
+// result holds for any rules, and returns nil if there are too many.
+func sampleClasses(entries scanFunc, actions map[string]bool) classSamples {
+	samples := classSamples{}
+	entries(func(key, value string) {
+		if samples == nil || isNumeric(key) {
+			return
+		}
+		class := entryClass{shape: shapeOf(key)}
+		if action := actionOf(value); actions == nil || actions[action] {
+			class.action = action
+		}
+		samples.add(class, key)
+		if actions == nil && len(samples) > maxClasses {
+			samples = nil
+		}
+	})
+	return samples
 }
 
 // matchingText returns a text that a simplified regular expression matches.

@@ -45,17 +45,27 @@ func heldKeys(f *config.File, r *config.Rule) (keys []string) {
 			keys = append(keys, key)
 		}
 	}
-	addIfHeld := func(key, value string) {
-		if r.Do == "hold" || actionOf(value) == "HOLD" {
-			add(key, value)
+	type heldBy struct{ everyEntry bool }
+	held := heldBy{r.Do == "hold"}
+	firstHeld := func(entries scanFunc) (first []string) {
+		entries(func(key, value string) {
+			if len(first) < maxSamples && (held.everyEntry || actionOf(value) == "HOLD") {
+				first = append(first, key)
+			}
+		})
+		return first
+	}
+	addHeld := func(s entrySource) {
+		for _, key := range slices.Concat(firstHeld(s.scanInline), summarize(s, held, firstHeld)) {
+			add(key, "")
 		}
 	}
 	expr := r.If + "\n" + r.Verdict
-	for _, m := range reference.FindAllStringSubmatch(expr, -1) {
+	for _, m := range references(f, expr) {
 		if m[3] == "" {
 			add(m[1]+m[2], "")
 		} else {
-			visitEntries(f, m[3], strings.Trim(m[4], "`"), addIfHeld)
+			addHeld(entriesOf(f, m[3], strings.Trim(m[4], "`")))
 		}
 	}
 	for _, m := range networkReference.FindAllStringSubmatch(expr, -1) {

@@ -1,6 +1,8 @@
 package relaycheck
 
 import (
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -11,6 +13,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/system/memo"
 	"quorumta/mail"
 	"quorumta/smtp/rules"
 )
@@ -80,12 +83,44 @@ func probeListener(f *config.File, c *rules.Clients, l *config.Listener, from []
 			p.Forged = networkAddresses(f)
 		}
 	}
-	found, open := c.FindOpening(p)
+	found, open := runProbe(f.Memo(), c, p)
 	if !open || mayRouteForeignDomains(f) {
 		return found, open
 	}
 	p.Unroutable = true // the rules may leave it to the routers to refuse other domains
-	return c.FindOpening(p)
+	return runProbe(f.Memo(), c, p)
+}
+
+// probeResult is the result of rules.Clients.FindOpening.
+type probeResult struct {
+	opening rules.Opening
+	open    bool
+}
+
+// errTablesChanged keeps a probe from being cached if a table was reloaded meanwhile.
+var errTablesChanged = errors.New("a table has changed during the probe")
+
+// runProbe is like c.FindOpening, but does not repeat a probe of the same rules and tables.
+func runProbe(store *memo.Store, c *rules.Clients, p rules.Probe) (rules.Opening, bool) {
+	if c.Fingerprint == nil {
+		return c.FindOpening(p)
+	}
+	fingerprint, ok := c.Fingerprint()
+	if !ok {
+		return c.FindOpening(p)
+	}
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %t %v %v", fingerprint, c.Samples, p.Listener, p.Domain, p.Unroutable, p.Forged, p.From))
+	result, err := memo.CacheOf[memo.Digest, probeResult](store).Get(key, func() (*probeResult, error) {
+		opening, open := c.FindOpening(p)
+		if after, _ := c.Fingerprint(); after != fingerprint {
+			return nil, errTablesChanged
+		}
+		return &probeResult{opening, open}, nil
+	})
+	if err != nil {
+		return c.FindOpening(p)
+	}
+	return result.opening, result.open
 }
 
 // networkAddresses returns an address from each named network.

@@ -78,13 +78,16 @@ func sampleFirstEntries(f *config.File) (samples []mail.Address) {
 				samples = addSample(samples, a)
 			}
 		}
+		if len(samples) == maxSamples {
+			break
+		}
 	}
 	return samples
 }
 
 // firstEntries returns the string literals in an expression, and the first keys of its lists and tables.
 func firstEntries(f *config.File, expr string) (all []string) {
-	for _, m := range reference.FindAllStringSubmatch(expr, -1) {
+	for _, m := range references(f, expr) {
 		keys := []string{m[1] + m[2]}
 		if m[3] != "" {
 			keys = firstKeys(f, m[3], strings.Trim(m[4], "`"))
@@ -104,7 +107,7 @@ func firstKeys(f *config.File, kind, name string) (keys []string) {
 			return firstWords(l.File)
 		}
 	}
-	visitEntries(f, kind, name, func(key, _ string) { keys = append(keys, key) })
+	entriesOf(f, kind, name).scanInline(func(key, _ string) { keys = append(keys, key) })
 	return keys
 }
 

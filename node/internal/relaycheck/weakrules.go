@@ -210,8 +210,21 @@ func (a *Analysis) acceptingKeys(table string) keySamples {
 	if known {
 		return keys
 	}
+	type accepting struct{}
+	source := entriesOf(a.file, "lookups", table)
+	if source.file == "" {
+		keys = sampleAccepting(source.scanInline)
+	} else {
+		keys = summarize(source, accepting{}, sampleAccepting)
+	}
+	a.acceptingByTable[table] = keys
+	return keys
+}
+
+// sampleAccepting returns the first keys whose values permit relaying.
+func sampleAccepting(entries scanFunc) (keys keySamples) {
 	previous, isAccepting := "", false // most lines of a large table repeat the value
-	visitEntries(a.file, "lookups", table, func(key, value string) {
+	entries(func(key, value string) {
 		if policy.IsPlainRefusal(value) {
 			return
 		}
@@ -230,7 +243,6 @@ func (a *Analysis) acceptingKeys(table string) keySamples {
 			*list = append(*list, key)
 		}
 	})
-	a.acceptingByTable[table] = keys
 	return keys
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/system/memo"
 	"quorumta/internal/system/textfile"
 )
 
@@ -26,15 +27,25 @@ func (c *checker) checkAliasFile(path string) {
 		return found
 	}
 	u := c.usage[path]
+	type key struct{ usage usage }
+	for _, p := range memo.Derive(t.Derived(), key{*u}, func() problems { return aliasProblems(t, u, isAlias) }) {
+		c.report(Position{Source: path, Line: p.Line}, p.Entry, p.Message, true)
+	}
+	for _, e := range t.Includes() {
+		c.checkIncluded(e.Items, isAlias)
+	}
+}
+
+// aliasProblems returns the problems in the entries of an alias file, without those in the files that it includes.
+func aliasProblems(t *aliases.Table, u *usage, isAlias func(string) bool) (found problems) {
 	for key, e := range t.All {
-		at := Position{Source: path, Line: e.Line}
-		inItems := c.listProblem(e.Items, isAlias)
 		if problem := cmp.Or(keyProblem(key, aliases.Fold, u), aliasKeyProblem(key, u)); problem != "" {
-			c.report(at, key, problem, true)
-		} else {
-			c.report(at, key+" "+inItems, inItems, true)
+			found.add(e.Line, key, problem, true)
+		} else if problem := listProblem(e.Items, isAlias); problem != "" {
+			found.add(e.Line, key+" "+problem, problem, true)
 		}
 	}
+	return found
 }
 
 // aliasKeyProblem explains why no recipient has the key of an alias file, or returns "".
@@ -54,10 +65,19 @@ func aliasKeyProblem(key string, u *usage) string {
 	return lookupKeyProblem(key, u)
 }
 
-// listProblem is like itemsProblem, and also checks the files that the list includes.
-func (c *checker) listProblem(list string, isAlias func(string) bool) string {
+// listProblem is like itemsProblem for a list that has not been parsed.
+func listProblem(list string, isAlias func(string) bool) string {
 	if isPlainList(list) {
 		return ""
+	}
+	items, _ := aliases.Parse(list) // the alias file reports an invalid list
+	return itemsProblem(list, items, isAlias)
+}
+
+// checkIncluded checks the files that a list includes, at any depth.
+func (c *checker) checkIncluded(list string, isAlias func(string) bool) {
+	if isPlainList(list) {
+		return
 	}
 	items, _ := aliases.Parse(list) // the alias file reports an invalid list
 	for _, item := range items {
@@ -70,10 +90,10 @@ func (c *checker) listProblem(list string, isAlias func(string) bool) string {
 		for line := range strings.Lines(text) {
 			number++
 			line = strings.TrimSpace(line)
-			c.report(Position{Source: item.Text, Line: number}, line, c.listProblem(line, isAlias), true)
+			c.checkIncluded(line, isAlias)
+			c.report(Position{Source: item.Text, Line: number}, line, listProblem(line, isAlias), true)
 		}
 	}
-	return itemsProblem(list, items, isAlias)
 }
 
 // maxIncludedBytes is the size above which package aliases rejects an included file.

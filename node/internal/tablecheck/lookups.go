@@ -18,12 +18,39 @@ import (
 // checkList checks the entries of a list file.
 func (c *checker) checkList(list string) {
 	u := c.usage[c.file.Lists[list].File]
-	for e := range table.KeyEntries(c.files.List(list)) {
-		problem := keyProblem(e.Key, table.NormalizeKey, u)
-		if problem == "" && e.Key[0] != '!' { // an exclusion is an invalid line
-			problem = listEntryProblem(list, table.NormalizeKey(e.Key), u)
+	c.checkEntries(c.files.List(list), -1, fmt.Sprintf("list %q %+v", list, u), func(t table.Table, found *problems) {
+		for e := range table.KeyEntries(t) {
+			problem := keyProblem(e.Key, table.NormalizeKey, u)
+			if problem == "" && e.Key[0] != '!' { // an exclusion is an invalid line
+				problem = listEntryProblem(list, table.NormalizeKey(e.Key), u)
+			}
+			found.add(e.Line, e.Key, problem, u != nil)
 		}
-		c.report(Position{Source: e.File, Line: e.Line}, e.Key, problem, u != nil)
+	})
+}
+
+// problems collects those of one file. Their positions have only a line.
+type problems []Problem
+
+// add appends a problem, unless message is "".
+func (p *problems) add(line int, entry, message string, harmful bool) {
+	if message != "" {
+		*p = append(*p, Problem{Position{Line: line}, message, entry, harmful})
+	}
+}
+
+// checkEntries reports what check finds in each file of a table. An unchanged file is not checked again, so criteria must
+// describe all settings that check depends on. index is that of the lookup, and matters only for pairs.
+func (c *checker) checkEntries(t table.Table, index int, criteria string, check func(file table.Table, found *problems)) {
+	type key struct{ criteria string }
+	find := func(file table.Table) (found problems) {
+		check(file, &found)
+		return found
+	}
+	for path, found := range table.Derive(t, key{criteria}, find) {
+		for _, p := range found {
+			c.report(LookupPosition(index, path, p.Line), p.Entry, p.Message, p.Harmful)
+		}
 	}
 }
 
@@ -34,35 +61,38 @@ func (c *checker) checkLookup(index int) {
 	if f.HasStandIn(fmt.Sprintf("lookups[%d]", index)) {
 		return
 	}
-	t, u := c.files.Lookup(l.Name), c.usage[sourceOf(l)]
+	u := c.usage[sourceOf(l)]
 	holdsAliases := slices.ContainsFunc(f.Routers, func(r config.Router) bool {
 		return r.Redirect != nil && slices.Contains(r.Redirect.Lookups, l.Name)
 	})
-	checkNextHop := c.nextHopChecker(l.Name)
-	entries := table.KeyEntries(t)
-	if l.Form != "" {
-		entries = table.Values(t)
-	}
-	for e := range entries {
-		at := LookupPosition(index, e.File, e.Line)
-		problem := ""
-		if l.Form == "" {
-			problem = c.lookupEntryProblem(l, e, table.NormalizeKey(e.Key), u)
+	hops := c.nextHopUseOf(l.Name)
+	criteria := fmt.Sprintf("lookup %q %q %t %#v %+v", l.Form, f.Hostname, holdsAliases, hops, u)
+	c.checkEntries(c.files.Lookup(l.Name), index, criteria, func(t table.Table, found *problems) {
+		isAlias := func(key string) bool {
+			_, ok, _ := t.Lookup(table.Query{Key: key})
+			return ok
 		}
-		if problem != "" {
-			c.report(at, e.Key, problem, u != nil)
-			continue
+		entries := table.KeyEntries(t)
+		if l.Form != "" {
+			entries = table.Values(t)
 		}
-		if holdsAliases {
-			problem = tableAliasProblem(e.Text, func(key string) bool {
-				_, found, _ := t.Lookup(table.Query{Key: key})
-				return found
-			})
+		for e := range entries {
+			problem := ""
+			if l.Form == "" {
+				problem = c.lookupEntryProblem(l, e, table.NormalizeKey(e.Key), u)
+			}
+			if problem != "" {
+				found.add(e.Line, e.Key, problem, u != nil)
+				continue
+			}
+			if holdsAliases {
+				problem = tableAliasProblem(e.Text, isAlias)
+			}
+			if problem = cmp.Or(problem, hops.problem(e.Text), valueProblem(e.Text)); problem != "" {
+				found.add(e.Line, e.Key+" "+e.Text, problem, u != nil)
+			}
 		}
-		if problem = cmp.Or(problem, checkNextHop(e.Text), valueProblem(e.Text)); problem != "" {
-			c.report(at, e.Key+" "+e.Text, problem, u != nil)
-		}
-	}
+	})
 }
 
 // lookupEntryProblem explains why an entry of a key table never matches, or returns "". key is its normalized key.
@@ -113,9 +143,12 @@ var actionSpellings = map[string]string{
 	"discard": "discard:",
 }
 
-// nextHopChecker returns a function that explains why a value of the named table is not the next hop that it seems to
-// be. That returns "" for other values, and if no router takes its hosts from the table unchanged.
-func (c *checker) nextHopChecker(lookup string) func(value string) string {
+// nextHopUse names the first router that takes its hosts from a table unchanged. tested holds the literals, in lowercase,
+// of the conditions that query the table up to that router.
+type nextHopUse struct{ router, tested string }
+
+// nextHopUseOf returns the nextHopUse of the named table, or the zero value if there is no such router.
+func (c *checker) nextHopUseOf(lookup string) nextHopUse {
 	isUnchanged := func(host string) bool {
 		expressions := policy.TemplateExpressions(host)
 		isWhole := len(expressions) == 1 && strings.HasPrefix(host, "${") && strings.HasSuffix(host, "}")
@@ -126,18 +159,23 @@ func (c *checker) nextHopChecker(lookup string) func(value string) string {
 		if condition := c.analyzer.Analyze(r.If); condition.Uses("lookups." + lookup) {
 			tested += strings.ToLower(strings.Join(condition.Literals, " ")) + " "
 		}
-		if !slices.ContainsFunc(append(slices.Concat(r.Hosts...), r.Fallback...), isUnchanged) {
-			continue
-		}
-		return func(value string) string {
-			word, spelling := mistakenHost(value)
-			if spelling == "" || strings.Contains(tested, strings.ToLower(word)) { // a condition may give it a meaning
-				return ""
-			}
-			return fmt.Sprintf("router %s takes %s for the name of a host; write %s", r.Name, word, spelling)
+		if slices.ContainsFunc(append(slices.Concat(r.Hosts...), r.Fallback...), isUnchanged) {
+			return nextHopUse{r.Name, tested}
 		}
 	}
-	return func(string) string { return "" }
+	return nextHopUse{}
+}
+
+// problem explains why a value of the table is not the next hop that it seems to be, or returns "".
+func (u nextHopUse) problem(value string) string {
+	if u.router == "" {
+		return ""
+	}
+	word, spelling := mistakenHost(value)
+	if spelling == "" || strings.Contains(u.tested, strings.ToLower(word)) { // a condition may give it a meaning
+		return ""
+	}
+	return fmt.Sprintf("router %s takes %s for the name of a host; write %s", u.router, word, spelling)
 }
 
 // mistakenHost returns the first word of a next hop and a working spelling, if that word is not meant as a host.
