@@ -45,6 +45,7 @@ var releases = []release{
 	{"level 7", compatData + "stored-7.zip", compatData + "stored-7.txt", true},
 	{"level 8", compatData + "stored-8.zip", compatData + "stored-8.txt", true},
 	{"level 9", compatData + "stored-9.zip", compatData + "stored-9.txt", true},
+	{"level 10", compatData + "stored-10.zip", compatData + "stored-10.txt", true},
 	{"level 11", compatData + "stored-11.zip", compatData + "stored-11.txt", true},
 	{"level 12", compatData + "stored-12.zip", compatData + "stored-12.txt", true},
 	{"level 13", compatData + "stored-13.zip", compatData + "stored-13.txt", true},
