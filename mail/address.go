@@ -15,8 +15,8 @@ import (
 // The zero Address is the null reverse-path. An address with an empty Domain and Local "postmaster" is the
 // reserved <postmaster> of section 4.5.1.
 type Address struct {
-	Local  string
-	Domain string
+	Local  string `json:"Local"`
+	Domain string `json:"Domain"`
 }
 
 // ErrBadAddress is wrapped by all address syntax errors. Their text is suitable for a reply to the sender.

@@ -7,13 +7,13 @@ import "strings"
 type HeaderEdit struct {
 	// At is the byte offset of the edit in the content. A message's edits are in ascending order and do not
 	// overlap.
-	At uint32
+	At uint32 `json:"At"`
 	// Cut is the number of bytes to remove. They form one header field, whose name starts with Was. Both are
 	// zero if nothing is removed.
-	Cut uint32
-	Was string
+	Cut uint32 `json:"Cut"`
+	Was string `json:"Was"`
 	// Put holds complete fields to insert, including their CRLF.
-	Put string
+	Put string `json:"Put"`
 }
 
 // Lines describes the edit for display: "-Name" for a removed field, and an unfolded "+Name: value" for each

@@ -9,37 +9,37 @@ import (
 // 3461 (DSN), RFC 6152 (8BITMIME) and RFC 6531 (SMTPUTF8).
 type Envelope struct {
 	// From is the reverse-path; the zero Address is the null reverse-path.
-	From Address
+	From Address `json:"From"`
 	// Recipients are the forward-paths in the order given. Events refer to a recipient by its index here.
-	Recipients []Recipient
+	Recipients []Recipient `json:"Recipients"`
 	// Return is the RET parameter (RFC 3461, section 4.3).
-	Return Return
+	Return Return `json:"Return"`
 	// EnvID is ENVID of RFC 3461, section 4.4, decoded from xtext; "" if absent.
-	EnvID string
+	EnvID string `json:"EnvID"`
 	// EightBit is set if the client sent BODY=8BITMIME.
-	EightBit bool
+	EightBit bool `json:"EightBit"`
 	// UTF8 is set if the client sent SMTPUTF8.
-	UTF8 bool
+	UTF8 bool `json:"UTF8"`
 	// RequireTLS is set if the client sent REQUIRETLS (RFC 8689, section 2).
-	RequireTLS bool
+	RequireTLS bool `json:"RequireTLS"`
 	// TLSOptional is set if the header contains TLS-Required: No and the client did not send REQUIRETLS (RFC
 	// 8689, sections 3 and 4.1).
-	TLSOptional bool
+	TLSOptional bool `json:"TLSOptional"`
 	// Priority is how urgent the message is (RFC 6710).
-	Priority Priority
+	Priority Priority `json:"Priority"`
 	// DeliverBy is the delivery deadline (RFC 2852).
-	DeliverBy DeliverBy
+	DeliverBy DeliverBy `json:"DeliverBy"`
 }
 
 // DeliverBy is a delivery deadline (RFC 2852). The zero value means no deadline.
 type DeliverBy struct {
 	// At is the deadline, in UTC.
-	At time.Time
+	At time.Time `json:"At"`
 	// Return bounces the message at the deadline (by-mode R). Otherwise the sender is notified and attempts
 	// continue (by-mode N).
-	Return bool
+	Return bool `json:"Return"`
 	// Trace notifies the sender when the message is relayed (by-trace T).
-	Trace bool
+	Trace bool `json:"Trace"`
 }
 
 // IsZero reports whether there is no deadline.
@@ -61,15 +61,15 @@ const (
 // Recipient is a forward-path with its DSN parameters.
 type Recipient struct {
 	// Address is where the message goes.
-	Address Address
+	Address Address `json:"Address"`
 	// Notify is the NOTIFY parameter (RFC 3461, section 4.1). Zero means that it was absent, which implies
 	// failure and delay.
-	Notify Notify
+	Notify Notify `json:"Notify"`
 	// Original is ORCPT of RFC 3461, section 4.2, "type;address" with the
 	// address decoded from xtext; "" if absent.
-	Original string
+	Original string `json:"Original"`
 	// Copy marks a recipient that the relay has added as a blind copy. The sender must not learn of it.
-	Copy bool `json:",omitzero"`
+	Copy bool `json:"Copy,omitzero"`
 }
 
 // WithAddress returns r with its address replaced by a. ORCPT preserves the address that the client gave, so that

@@ -8,16 +8,16 @@ import "strings"
 type Handling struct {
 	// Errors overrides the outgoing reverse-path, and therefore where bounces go. The null Address suppresses
 	// bounces, and nil keeps the sender.
-	Errors *Address
+	Errors *Address `json:"Errors"`
 	// Add lists header fields to add, each as "Name: value" without a final line ending.
-	Add []string
+	Add []string `json:"Add"`
 	// Remove lists header fields to remove from the message as it was accepted. A trailing * is a wildcard,
 	// and text between slashes is a regular expression (header.Select).
-	Remove []string
+	Remove []string `json:"Remove"`
 	// Data is available to the transport's expressions as rcpt.data.
-	Data string
+	Data string `json:"Data"`
 	// Vars are the variables set by rules, available in expressions as vars.NAME.
-	Vars Vars
+	Vars Vars `json:"Vars"`
 }
 
 // Merge merges the settings of a later router into h. Its Errors, Data and variables override h's where set, and

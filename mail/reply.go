@@ -6,11 +6,11 @@ import "fmt"
 // rejection is a Reply, not an error.
 type Reply struct {
 	// Code is the three-digit reply code; 0 means there was no reply.
-	Code int
+	Code int `json:"Code"`
 	// Enhanced is the enhanced status code, as "4.3.1"; "" if there was none.
-	Enhanced string
+	Enhanced string `json:"Enhanced"`
 	// Text is the rest; the lines of a multi-line reply are joined by "\n".
-	Text string
+	Text string `json:"Text"`
 }
 
 // Positive reports whether the code is 2xx.

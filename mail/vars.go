@@ -6,7 +6,10 @@ import (
 )
 
 // Var is a string variable set by a rule, available in expressions as vars.NAME.
-type Var struct{ Name, Text string }
+type Var struct {
+	Name string `json:"Name"`
+	Text string `json:"Text"`
+}
 
 // Vars is a list of variables, sorted by unique name. Lists are shared and never modified in place.
 type Vars []Var

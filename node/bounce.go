@@ -27,19 +27,19 @@ const (
 // NotFound means that the message is not queued.
 type (
 	bounceRequest struct {
-		ID  mail.MessageID
-		By  string
-		Why string
+		ID  mail.MessageID `json:"ID"`
+		By  string         `json:"By"`
+		Why string         `json:"Why"`
 		// Recipients restricts the bounce. It needs a format version that older nodes lack.
 		Recipients []uint32 `json:"recipients,omitempty"`
 		// AcceptsNotLeader permits NotLeader, which an older version would take for a success.
-		AcceptsNotLeader bool
+		AcceptsNotLeader bool `json:"AcceptsNotLeader"`
 	}
 	bounceResponse struct {
-		Refused  string
-		NotFound bool
+		Refused  string `json:"Refused"`
+		NotFound bool   `json:"NotFound"`
 		// NotLeader means that the node is not the active leader, and has changed nothing.
-		NotLeader bool
+		NotLeader bool `json:"NotLeader"`
 	}
 )
 

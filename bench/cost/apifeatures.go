@@ -130,7 +130,9 @@ func (r *relay) sendBatch(ctx context.Context, addresses []string, attached int)
 	}
 	for attempt := 1; ; attempt++ {
 		var sent struct {
-			Results []struct{ Error json.RawMessage }
+			Results []struct {
+				Error json.RawMessage `json:"Error"`
+			} `json:"Results"`
 		}
 		if err := r.call(ctx, "MessageSendBatch", request, &sent); err != nil {
 			return err
@@ -158,9 +160,12 @@ func readPages(method string, request object) step {
 		items := 0
 		for request["cursor"] = ""; ; {
 			var page struct {
-				Events, Messages []json.RawMessage
-				Groups           []struct{ Messages int }
-				Cursor           string
+				Events   []json.RawMessage `json:"Events"`
+				Messages []json.RawMessage `json:"Messages"`
+				Groups   []struct {
+					Messages int `json:"Messages"`
+				} `json:"Groups"`
+				Cursor string `json:"Cursor"`
 			}
 			if err := r.call(ctx, method, request, &page); err != nil {
 				return err

@@ -128,7 +128,9 @@ func (r *relay) createCluster(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("create an API key: %w", err)
 	}
-	var created struct{ Key string }
+	var created struct {
+		Key string `json:"Key"`
+	}
 	if err := json.Unmarshal(printed, &created); err != nil {
 		return err
 	}

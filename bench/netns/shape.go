@@ -13,13 +13,14 @@ import (
 type Shape struct {
 	// Delay is added to every packet, plus a random time of up to Jitter. That reorders packets unless Ordered
 	// is set.
-	Delay, Jitter time.Duration
-	Ordered       bool
+	Delay   time.Duration `json:"Delay"`
+	Jitter  time.Duration `json:"Jitter"`
+	Ordered bool          `json:"Ordered"`
 	// Loss is the fraction of packets dropped, from 0 to 1.
-	Loss float64
+	Loss float64 `json:"Loss"`
 	// Rate is the bandwidth in each direction, in bytes per second; 0 means unlimited. Packets that would
 	// queue longer than buffer are dropped.
-	Rate float64
+	Rate float64 `json:"Rate"`
 }
 
 // buffer is the maximum queueing delay of a rate-limited link.

@@ -134,7 +134,11 @@ func timeSearch(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 	time.Sleep(2 * time.Second) // let the nodes flush the rejections to disk
 	var times []time.Duration
 	for i := range 5 {
-		var found struct{ Refused struct{ Refusals []struct{} } }
+		var found struct {
+			Refused struct {
+				Refusals []struct{} `json:"Refusals"`
+			} `json:"Refused"`
+		}
 		start := time.Now()
 		if err := t.Cluster.Nodes[i%len(t.Cluster.Nodes)].Query(ctx, &found, "search", "partner.example", "is:refused"); err != nil {
 			return 0, err

@@ -98,7 +98,10 @@ func (f *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all 
 func (tb *testbed) waitForNewestFormat(ctx context.Context) error {
 	return trial.Wait(ctx, "the latest format version", 100*time.Millisecond, func() (bool, error) {
 		for _, n := range tb.Cluster.Nodes {
-			var u struct{ Level, Newest int }
+			var u struct {
+				Level  int `json:"Level"`
+				Newest int `json:"Newest"`
+			}
 			if n.Query(ctx, &u, "cluster", "upgrade", "status") != nil || u.Level < u.Newest {
 				return false, nil
 			}
@@ -157,15 +160,21 @@ func (tb *testbed) tryChange(ctx context.Context, changed rules, before outcomes
 
 // decision is a line of "cluster config diff --details".
 type decision struct {
-	Recipient, Unknown string
-	Before, After      *recipientOutcome
+	Recipient string            `json:"Recipient"`
+	Unknown   string            `json:"Unknown"`
+	Before    *recipientOutcome `json:"Before"`
+	After     *recipientOutcome `json:"After"`
 }
 
 type recipientOutcome struct {
-	Do, Sender string
-	Unseen     bool
-	Header     []string
-	To         []struct{ Address, Via string }
+	Do     string   `json:"Do"`
+	Sender string   `json:"Sender"`
+	Unseen bool     `json:"Unseen"`
+	Header []string `json:"Header"`
+	To     []struct {
+		Address string `json:"Address"`
+		Via     string `json:"Via"`
+	} `json:"To"`
 }
 
 // outcome formats a prediction in the form of outcomes.summary.

@@ -45,21 +45,21 @@ const (
 
 // Shard is the result of comparing the replicas of a shard.
 type Shard struct {
-	ID       uint16
-	Replicas []Replica
+	ID       uint16    `json:"ID"`
+	Replicas []Replica `json:"Replicas"`
 }
 
 // Replica is one replica's digest. Chain is the running digest after the entry Applied. SHA256 is the digest
 // of the complete state there, and is set only in a deep comparison. Error is set if the replica provided no
 // digest.
 type Replica struct {
-	Node    string
-	Applied uint64
-	Chain   string // hex
-	SHA256  string // hex, or ""
-	Error   string
+	Node    string `json:"Node"`
+	Applied uint64 `json:"Applied"`
+	Chain   string `json:"Chain"`  // hex
+	SHA256  string `json:"SHA256"` // hex, or ""
+	Error   string `json:"Error"`
 	// Passed is set if the replica installed a snapshot that is past the checkpoint.
-	Passed bool `json:",omitempty"`
+	Passed bool `json:"Passed,omitempty"`
 }
 
 // Request asks a shard's leader to compare its replicas.

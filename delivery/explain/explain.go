@@ -20,18 +20,19 @@ import (
 // Waiting explains why a queued recipient has not been delivered and what happens next, as seen by the leader
 // of the message's shard.
 type Waiting struct {
-	Recipient uint32
+	Recipient uint32 `json:"Recipient"`
 	// Rule and Step identify the retry rule that deferred the recipient. Both are "" before the first failure,
 	// and Rule is also "" if no rule matches. Expires is when a failure becomes permanent or the DELIVERBY
 	// deadline returns the message (RFC 2852); it is zero if neither is known.
-	Rule, Step string
-	Expires    time.Time
+	Rule    string    `json:"Rule"`
+	Step    string    `json:"Step"`
+	Expires time.Time `json:"Expires"`
 	// Warns is when the sender gets the next delay warning, or zero for never.
-	Warns time.Time
+	Warns time.Time `json:"Warns"`
 	// For is one of the constants below. Until is the end of the wait, if known, and Why gives details.
-	For   string
-	Until time.Time
-	Why   string
+	For   string    `json:"For"`
+	Until time.Time `json:"Until"`
+	Why   string    `json:"Why"`
 }
 
 // What a recipient waits for.

@@ -47,8 +47,8 @@ type Trace struct {
 
 // Traced is the trace of one recipient of a message.
 type Traced struct {
-	Recipient uint32
-	Trace     Trace
+	Recipient uint32 `json:"Recipient"`
+	Trace     Trace  `json:"Trace"`
 }
 
 // Host is one address of a next hop. Hosts are listed in the order in which they are tried.

@@ -74,10 +74,11 @@ func (r *Rules) Author(ctx context.Context, l Input) (mail.Address, error) {
 
 // SigningKey is the public part of the key that a Signer uses for a message.
 type SigningKey struct {
-	Domain, Selector string
+	Domain   string `json:"Domain"`
+	Selector string `json:"Selector"`
 	// Record is the text of the DNS record that publishes the key.
-	Record string
-	Staged bool
+	Record string `json:"Record"`
+	Staged bool   `json:"Staged"`
 }
 
 // SigningKey returns the key for a message with the variables f, regardless of the signer's condition. It returns

@@ -32,24 +32,25 @@ type Conn interface {
 // Peer describes the other end of a Conn, for events and logs, and its capabilities.
 type Peer struct {
 	// Host is a host name, socket, directory or command. IP is "" for local transports.
-	Host, IP string
+	Host string `json:"Host"`
+	IP   string `json:"IP"`
 	// TLS gives the version, cipher suite and verification method, or is "" without TLS.
-	TLS string
+	TLS string `json:"TLS"`
 	// KeyExchange names the TLS key exchange group, such as X25519MLKEM768, or is "" if there is none.
-	KeyExchange string
+	KeyExchange string `json:"KeyExchange"`
 	// Delivers is set for final delivery, as opposed to relaying. It determines the action of a success DSN
 	// (RFC 3464, section 2.3.3).
-	Delivers bool
+	Delivers bool `json:"Delivers"`
 	// RelaysDSN is set if the peer takes over sending success DSNs (RFC 3461).
-	RelaysDSN bool
+	RelaysDSN bool `json:"RelaysDSN"`
 	// Recipients is the maximum number of recipients per message; 0 means no limit.
-	Recipients int
+	Recipients int `json:"Recipients"`
 	// SevenBit is set if the peer does not accept 8-bit content (RFC 6152).
-	SevenBit bool
+	SevenBit bool `json:"SevenBit"`
 	// DeliversBy is set if the peer supports DELIVERBY (RFC 2852).
-	DeliversBy bool
+	DeliversBy bool `json:"DeliversBy"`
 	// Messages is the maximum number of messages on this Conn; 0 means the default.
-	Messages int
+	Messages int `json:"Messages"`
 }
 
 // Message is the envelope and content of one delivery.

@@ -166,7 +166,11 @@ func (j *job) copyright(program string) ([]byte, error) {
 	users := map[string][]string{} // modules by license text
 	for d := json.NewDecoder(strings.NewReader(out)); ; {
 		var p struct {
-			Module *struct{ Path, Version, Dir string }
+			Module *struct {
+				Path    string `json:"Path"`
+				Version string `json:"Version"`
+				Dir     string `json:"Dir"`
+			} `json:"Module"`
 		}
 		if err := d.Decode(&p); errors.Is(err, io.EOF) {
 			break

@@ -15,12 +15,12 @@ import (
 // not find its boundary and would then offer it as a file.
 type Part struct {
 	// Name is the file name, if any. Extension is its lowercase extension: "exe" for "a.EXE.".
-	Name      string `cel:"name"`
-	Extension string `cel:"extension"`
+	Name      string `cel:"name" json:"Name"`
+	Extension string `cel:"extension" json:"Extension"`
 	// Type is the lowercase media type, such as "text/plain". It is empty for files in archives.
-	Type string `cel:"type"`
+	Type string `cel:"type" json:"Type"`
 	// Size is the decoded size in bytes.
-	Size int64 `cel:"size"`
+	Size int64 `cel:"size" json:"Size"`
 }
 
 // Summary describes the structure of a message.

@@ -20,11 +20,11 @@ type Audited struct {
 
 // AuditRecord is a record of the audit log. Class, At and ID identify it, so that appending it again has no effect.
 type AuditRecord struct {
-	Class uint8
-	At    time.Time
-	ID    uint64
+	Class uint8     `json:"Class"`
+	At    time.Time `json:"At"`
+	ID    uint64    `json:"ID"`
 	// Data is opaque to the queue.
-	Data string
+	Data string `json:"Data"`
 }
 
 // AuditRange names the Count oldest records of a class. First is the number of the oldest.

@@ -5,8 +5,8 @@ const hashVersion = 6
 
 // Digest is the hash of a message's content.
 type Digest struct {
-	Sum [32]byte
-	By  Hash
+	Sum [32]byte `json:"Sum"`
+	By  Hash     `json:"By"`
 }
 
 // Hash identifies the hash function of a digest.

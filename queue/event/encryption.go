@@ -19,10 +19,10 @@ const ChunkOverhead = 4 + encryption.Overhead
 // Encryption describes how a message is stored. It is zero for plaintext.
 type Encryption struct {
 	// Key encrypts Private and all of the content.
-	Key encryption.KeyID `json:",omitzero"`
+	Key encryption.KeyID `json:"Key,omitzero"`
 	// Private holds the fields that Accepted.TakePrivate removes, encrypted. It is nil in a copy of the event in
 	// which content.Reveal has restored them.
-	Private []byte `json:",omitzero"`
+	Private []byte `json:"Private,omitzero"`
 }
 
 // Encrypted reports whether the message's content is stored encrypted.

@@ -85,9 +85,9 @@ type Group struct {
 // Process identifies one run of a node. After a restart, the node knows nothing about the claims of its
 // earlier runs.
 type Process struct {
-	Node string
+	Node string `json:"Node"`
 	// Boot is a random number chosen when the process starts.
-	Boot uint64
+	Boot uint64 `json:"Boot"`
 }
 
 // Submitter identifies a submission. Together with the digest, it distinguishes a repeated proposal from an ID
@@ -95,26 +95,26 @@ type Process struct {
 type Submitter struct {
 	Process
 	// Seq counts the submissions of the process.
-	Seq uint64
+	Seq uint64 `json:"Seq"`
 }
 
 // Client describes the client that submitted the message.
 type Client struct {
-	IP       string // textual address, "" for our own DSNs
-	Name     string // verified reverse name, "" if none
-	Helo     string // argument of EHLO, HELO or LHLO
-	Login    string // authenticated identity, "" if none
-	Listener string // name of the listener
-	Protocol string // as in Received: SMTP, ESMTP, ESMTPS, … (RFC 3848)
-	TLS      string // version and cipher suite, "" without TLS
+	IP       string `json:"IP"`       // textual address, "" for our own DSNs
+	Name     string `json:"Name"`     // verified reverse name, "" if none
+	Helo     string `json:"Helo"`     // argument of EHLO, HELO or LHLO
+	Login    string `json:"Login"`    // authenticated identity, "" if none
+	Listener string `json:"Listener"` // name of the listener
+	Protocol string `json:"Protocol"` // as in Received: SMTP, ESMTP, ESMTPS, … (RFC 3848)
+	TLS      string `json:"TLS"`      // version and cipher suite, "" without TLS
 }
 
 // Trace is the span context of the transaction that accepted the message
 // (W3C Trace Context).
 type Trace struct {
-	TraceID [16]byte
-	SpanID  [8]byte
-	Flags   byte
+	TraceID [16]byte `json:"TraceID"`
+	SpanID  [8]byte  `json:"SpanID"`
+	Flags   byte     `json:"Flags"`
 }
 
 // BodyPart stores a part of content that is too large for one entry. Only Accepted turns the parts into a
@@ -134,84 +134,89 @@ type BodyPart struct {
 type Accepted struct {
 	// ID is the group's ID or, for a DSN or journal report in the group of the message that caused it, the
 	// report's own ID.
-	ID        mail.MessageID
-	Submitter Submitter
-	Client    Client
-	Envelope  mail.Envelope
+	ID        mail.MessageID `json:"ID"`
+	Submitter Submitter      `json:"Submitter"`
+	Client    Client         `json:"Client"`
+	Envelope  mail.Envelope  `json:"Envelope"`
 	// HeaderID and Subject are the Message-ID and Subject header fields, each truncated to 256 bytes.
-	HeaderID string
-	Subject  string // encoded words may or may not be decoded
+	HeaderID string `json:"HeaderID"`
+	Subject  string `json:"Subject"` // encoded words may or may not be decoded
 	// Size is the content's length in bytes, before any encryption.
-	Size int64
+	Size int64 `json:"Size"`
 	// Digest is the hash of the content.
-	Digest Digest
+	Digest Digest `json:"Digest"`
 	// Parts is the number of BodyParts; 0 means that Content holds the whole message.
-	Parts   uint32
-	Content []byte
-	Trace   Trace
+	Parts   uint32 `json:"Parts"`
+	Content []byte `json:"Content"`
+	Trace   Trace  `json:"Trace"`
 	// Rules names the policy rules that took effect.
-	Rules []string
+	Rules []string `json:"Rules"`
 	// Cause is the message that a DSN or journal report is about, and otherwise "".
-	Cause mail.MessageID
+	Cause mail.MessageID `json:"Cause"`
 	// Due is the time of the first attempt.
-	Due time.Time
+	Due time.Time `json:"Due"`
 	// Header lists edits to apply to the header; the content is stored as received. (Level 7.)
-	Header []mail.HeaderEdit
+	Header []mail.HeaderEdit `json:"Header"`
 	// Treatments are the per-recipient policy actions; later ones add to earlier ones. (Level 7.)
-	Treatments []PolicyAction
+	Treatments []PolicyAction `json:"Treatments"`
 	// Key is the deduplication key, or zero if the message is not deduplicated. (Level 7.)
-	Key Key
+	Key Key `json:"Key"`
 	// Application is set for mail submitted through the API. (Level 7.)
-	Application Application
+	Application Application `json:"Application"`
 	// JournalReport is the ID of this message's journal report, whose Accepted is in the same group and has
 	// Journal set. (Level 8.)
-	JournalReport mail.MessageID
+	JournalReport mail.MessageID `json:"JournalReport"`
 	// Journal marks the journal report on Cause. It never expires. (Level 8.)
-	Journal bool
+	Journal bool `json:"Journal"`
 	// Keep retains the content after the message completes, until Discarded. (Level 9.)
-	Keep bool
+	Keep bool `json:"Keep"`
 	// Resent is set if an operator created this message by resending a completed one. (Level 9.)
-	Resent Resent
+	Resent Resent `json:"Resent"`
 	// Inputs holds the other policy variables that the rules saw, encoded as policy.Inputs. It is "" unless a
 	// client sent the message. (Level 9.)
-	Inputs string
+	Inputs string `json:"Inputs"`
 	// Assigned is the application that a rule named, or that a derived message inherits; otherwise it is zero.
 	// Use Owner to find the application of any message. (Level 11.)
-	Assigned mail.Application
+	Assigned mail.Application `json:"Assigned"`
 	// Encryption is set by the leader, as the event enters the log. (Level 11.)
-	Encryption Encryption `json:",omitzero"`
+	Encryption Encryption `json:"Encryption,omitzero"`
 	// OwnClient is set if the client has logged in, the policy lets it relay, or a rule names its application by
 	// more than a sender address. A resent message inherits it. (Level 13.)
-	OwnClient bool `json:",omitzero"`
+	OwnClient bool `json:"OwnClient,omitzero"`
 	// Omitted lists up to 50 recipients that the client named, but that were rejected or discarded. MoreOmitted counts
 	// the others. (Level 14.)
-	Omitted     []Omitted `json:",omitzero"`
-	MoreOmitted uint32    `json:",omitzero"`
+	Omitted     []Omitted `json:"Omitted,omitzero"`
+	MoreOmitted uint32    `json:"MoreOmitted,omitzero"`
 }
 
 // Omitted is a recipient that the client named, but that is not in the envelope. Reply is "" if it was discarded.
-type Omitted struct{ Address, Rule, Reply string }
+type Omitted struct {
+	Address string `json:"Address"`
+	Rule    string `json:"Rule"`
+	Reply   string `json:"Reply"`
+}
 
 // Resent records the original of a resent message, the operator and the reason.
 type Resent struct {
-	Of      mail.MessageID
-	By, Why string
+	Of  mail.MessageID `json:"Of"`
+	By  string         `json:"By"`
+	Why string         `json:"Why"`
 	// Named is set if the original has an AssignedName, which the copy then has too. (Level 13.)
-	Named bool `json:",omitzero"`
+	Named bool `json:"Named,omitzero"`
 }
 
 // Application describes the API client that submitted a message, and its metadata.
 type Application struct {
 	// Name is the owner of the API key. The message's events are listed under it.
-	Name string
+	Name string `json:"Name"`
 	// Said is a hash of the request. Reusing Accepted.Key for a different request is an error.
-	Said Key
+	Said Key `json:"Said"`
 	// Known is the minimum retention of the idempotency key.
-	Known time.Duration
+	Known time.Duration `json:"Known"`
 	// Tags are labels that the application attached to the message.
-	Tags mail.Vars
+	Tags mail.Vars `json:"Tags"`
 	// Budgeted charges the idempotency key to the application's own budget. (Level 11.)
-	Budgeted bool
+	Budgeted bool `json:"Budgeted"`
 }
 
 // Key is the deduplication key of a submission. A 128-bit hash is enough, because a deliberate collision harms
@@ -222,12 +227,12 @@ type Key [16]byte
 // to.
 type PolicyAction struct {
 	// Recipients are ascending indexes into the envelope; empty means all.
-	Recipients []uint32
-	Handling   mail.Handling
+	Recipients []uint32      `json:"Recipients"`
+	Handling   mail.Handling `json:"Handling"`
 	// Hold holds the recipients until an operator releases them.
-	Hold bool
+	Hold bool `json:"Hold"`
 	// Rule is the name of the rule.
-	Rule string
+	Rule string `json:"Rule"`
 }
 
 // AppliesTo reports whether the policy action applies to recipient n of the envelope.
@@ -258,13 +263,13 @@ type Claimed struct {
 // Returned ends an attempt that sent no final dot. The recipients are pending again, and the retry schedule
 // does not advance.
 type Returned struct {
-	Number     uint32
-	Recipients []uint32
-	Due        time.Time
-	Why        string
+	Number     uint32    `json:"Number"`
+	Recipients []uint32  `json:"Recipients"`
+	Due        time.Time `json:"Due"`
+	Why        string    `json:"Why"`
 	// Late only records in the history that the attempt has not reached recipients that an operator removed during
 	// it. (Level 14.)
-	Late bool `json:",omitzero"`
+	Late bool `json:"Late,omitzero"`
 }
 
 // Doubted ends an attempt whose outcome cannot be determined: the final dot may have been sent. The recipients
@@ -286,16 +291,16 @@ type Doubted struct {
 // Attempt describes a delivery attempt.
 type Attempt struct {
 	// Number is Claimed.Number, or 0 if nothing was claimed.
-	Number    uint32
-	Node      string
-	Router    string
-	Transport string
-	Host      string // name of the remote host
-	IP        string
-	TLS       string // version, cipher suite, and how the peer was verified
-	Reply     mail.Reply
+	Number    uint32     `json:"Number"`
+	Node      string     `json:"Node"`
+	Router    string     `json:"Router"`
+	Transport string     `json:"Transport"`
+	Host      string     `json:"Host"` // name of the remote host
+	IP        string     `json:"IP"`
+	TLS       string     `json:"TLS"` // version, cipher suite, and how the peer was verified
+	Reply     mail.Reply `json:"Reply"`
 	// Took is the time from the claim to the outcome.
-	Took time.Duration
+	Took time.Duration `json:"Took"`
 }
 
 // ErrorKind classifies a failed attempt, for retry rules and host status tracking.
@@ -325,14 +330,14 @@ const (
 // Delivered completes those of the recipients that are still queued, even if a later attempt has claimed them:
 // a host has accepted the message.
 type Delivered struct {
-	Recipients []uint32
-	Attempt    Attempt
+	Recipients []uint32 `json:"Recipients"`
+	Attempt    Attempt  `json:"Attempt"`
 	// DKIM lists the signatures that this relay added, as "SELECTOR._domainkey.DOMAIN" separated by spaces, or is
 	// Unsigned. It is "" if the format version could not record them.
-	DKIM string
+	DKIM string `json:"DKIM"`
 	// Prevails also completes as delivered the recipients that an operator has removed or bounced since their claim,
 	// even if the message has left the queue. (Level 14.)
-	Prevails bool `json:",omitzero"`
+	Prevails bool `json:"Prevails,omitzero"`
 }
 
 // Unsigned is the value of Delivered.DKIM for a message that got no signature.
@@ -401,32 +406,32 @@ type Child struct {
 
 // Held prevents a message from being claimed.
 type Held struct {
-	By  string
-	Why string
+	By  string `json:"By"`
+	Why string `json:"Why"`
 	// Recipients, if set, holds only these. One that is in flight is held when its attempt ends. (Level 14.)
-	Recipients []uint32 `json:",omitzero"`
+	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
 // Released ends a hold and releases the recipients that are held individually.
 type Released struct {
-	By string
+	By string `json:"By"`
 	// Recipients, if set, releases only these; a hold on the whole message remains. (Level 7.)
-	Recipients []uint32
+	Recipients []uint32 `json:"Recipients"`
 	// Own leaves the recipients held that are held individually. (Level 7.)
-	Own bool
+	Own bool `json:"Own"`
 	// Exempt also frees Recipients from a hold on the whole message, which passes to the other queued recipients.
 	// (Level 14.)
-	Exempt bool `json:",omitzero"`
+	Exempt bool `json:"Exempt,omitzero"`
 	// Why is the operator's reason. (Level 14.)
-	Why string `json:",omitzero"`
+	Why string `json:"Why,omitzero"`
 }
 
 // Retried makes the pending recipients due. A held message stays held.
 type Retried struct {
-	By  string
-	Due time.Time
+	By  string    `json:"By"`
+	Due time.Time `json:"Due"`
 	// Recipients, if set, retries only these. (Level 14.)
-	Recipients []uint32 `json:",omitzero"`
+	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
 // Removed deletes a message from the queue without a DSN.
@@ -442,36 +447,36 @@ type Removed struct {
 
 // Bounced fails the queued recipients at an operator's request. The Accepted of the DSN is in the same group.
 type Bounced struct {
-	By  string
-	Why string
+	By  string `json:"By"`
+	Why string `json:"Why"`
 	// Notice names the bounces. (Level 12.)
-	Notice Notice
+	Notice Notice `json:"Notice"`
 	// Recipients, if set, bounces only these. (Level 14.)
-	Recipients []uint32 `json:",omitzero"`
+	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
 // Rerouted overrides the routers with a list of hosts; an empty list ends the override. Why requires level 3.
 type Rerouted struct {
-	By    string
-	Hosts []string
-	Why   string
+	By    string   `json:"By"`
+	Hosts []string `json:"Hosts"`
+	Why   string   `json:"Why"`
 	// Recipients, if set, reroutes only these. (Level 14.)
-	Recipients []uint32 `json:",omitzero"`
+	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
 // Edited changes a message's recipients at an operator's request. (Level 3.)
 type Edited struct {
-	By  string
-	Why string
+	By  string `json:"By"`
+	Why string `json:"Why"`
 	// Drop lists queued recipients to remove without a DSN.
-	Drop []uint32
+	Drop []uint32 `json:"Drop"`
 	// Add lists the new recipients.
-	Add []Addition
+	Add []Addition `json:"Add"`
 	// Count is the expected number of recipients. A mismatch means a concurrent change, and the event is
 	// rejected.
-	Count uint32
+	Count uint32 `json:"Count"`
 	// Removal marks the drops of "queue remove", which the history shows as removals. (Level 14.)
-	Removal bool `json:",omitzero"`
+	Removal bool `json:"Removal,omitzero"`
 }
 
 // Addition is a recipient that an operator adds.
@@ -479,7 +484,7 @@ type Addition struct {
 	mail.Recipient
 	// Instead is 1 + the index of the recipient that this one replaces, or 0. Replacements for the same
 	// recipient are adjacent.
-	Instead uint32
+	Instead uint32 `json:"Instead"`
 }
 
 // Pruned deletes the history of the messages that completed on one day.
@@ -520,9 +525,9 @@ type Suspended struct {
 // Resumed exempts the group's message from Suspended or, if the group has no ID, ends the suspension. Held
 // messages stay held. (Level 2.)
 type Resumed struct {
-	By string
+	By string `json:"By"`
 	// Why is the operator's reason. (Level 14.)
-	Why string `json:",omitzero"`
+	Why string `json:"Why,omitzero"`
 }
 
 // MaxPart is the maximum size of the Content of a BodyPart or an Accepted, before any encryption.

@@ -15,12 +15,12 @@ const DeadLettersVersion = 12
 // Notice links a failure to the bounces that report it, whose Accepted events are in the same group, and says
 // whether the message is retained.
 type Notice struct {
-	Bounces IDList
+	Bounces IDList `json:"Bounces"`
 	// Retain keeps the message's content until the bounces have reached the sender.
-	Retain bool
+	Retain bool `json:"Retain"`
 	// KeepFailed keeps the content until Discarded, with or without bounces, if the message has
 	// Accepted.OwnClient. (Level 13.)
-	KeepFailed bool `json:",omitzero"`
+	KeepFailed bool `json:"KeepFailed,omitzero"`
 }
 
 // IDList is a comparable list of message IDs: their concatenation.
@@ -60,12 +60,12 @@ type BounceEnded struct {
 // Dismissed ends the retention that Notice.Retain began for the group's message. (Level 12.)
 type Dismissed struct {
 	// By is the operator, or "" if the message has expired or is evicted.
-	By string
+	By string `json:"By"`
 	// Recorded adds the event, with Why, to the message's history. (Level 14.)
-	Recorded bool   `json:",omitzero"`
-	Why      string `json:",omitzero"`
+	Recorded bool   `json:"Recorded,omitzero"`
+	Why      string `json:"Why,omitzero"`
 	// Recipients, if set, ends the retention only for these. (Level 14.)
-	Recipients []uint32 `json:",omitzero"`
+	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
 // NoticeOf returns the Notice of a Failed, Expired or Bounced event. It returns false for other events.

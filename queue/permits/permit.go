@@ -27,15 +27,15 @@ const (
 type Grant struct {
 	// Connections is the number of connections allowed. Existing connections beyond that may continue until
 	// they close.
-	Connections int
+	Connections int `json:"Connections"`
 	// Share is the node's fraction of all rates, from 0 to 1.
-	Share float64
+	Share float64 `json:"Share"`
 	// Nodes is the maximum number of nodes that share the rates.
-	Nodes int
+	Nodes int `json:"Nodes"`
 	// More is set if the grant is about to grow, once other nodes have given up theirs.
-	More bool
+	More bool `json:"More"`
 	// Contended is set if other nodes are waiting for any connection that this node can spare.
-	Contended bool
+	Contended bool `json:"Contended"`
 }
 
 // Permit is this node's leased share of a limit. Its methods are safe for concurrent use and never wait for

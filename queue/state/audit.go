@@ -17,32 +17,32 @@ import (
 // AuditLog summarizes a shard's audit log.
 type AuditLog struct {
 	// Last is the number of the newest record. The first record has number 1.
-	Last uint64
+	Last uint64 `json:"Last"`
 	// Epochs lists the clusters that have written to the log, oldest first.
-	Epochs  []AuditEpoch
-	Classes []AuditClass
+	Epochs  []AuditEpoch `json:"Epochs"`
+	Classes []AuditClass `json:"Classes"`
 }
 
 // AuditEpoch is a cluster's part of the audit log, which begins with the record numbered First.
 type AuditEpoch struct {
-	ID    uint32
-	First uint64
+	ID    uint32 `json:"ID"`
+	First uint64 `json:"First"`
 }
 
 // AuditClass summarizes the records of one class.
 type AuditClass struct {
-	Class uint8
+	Class uint8 `json:"Class"`
 	// Bytes is the sum of their costs, and Appended the time at which the newest was committed.
-	Bytes    uint64
-	Appended time.Time
+	Bytes    uint64    `json:"Bytes"`
+	Appended time.Time `json:"Appended"`
 }
 
 // AuditEntry is a stored audit record.
 type AuditEntry struct {
 	event.AuditRecord
-	Number uint64
+	Number uint64 `json:"Number"`
 	// Appended is when it was committed.
-	Appended time.Time
+	Appended time.Time `json:"Appended"`
 }
 
 // auditOverhead approximates the space that the keys and the index row of a record take.
@@ -210,20 +210,20 @@ const AuditPageSize = 200
 // AuditQuery selects a page of the audit log.
 type AuditQuery struct {
 	// If there are Classes, the page has their records, newest first, that follow the one with the time At and ID.
-	Classes []uint8
-	At      time.Time
-	ID      uint64
+	Classes []uint8   `json:"Classes"`
+	At      time.Time `json:"At"`
+	ID      uint64    `json:"ID"`
 	// Otherwise it has all records after the one with Number in Epoch, in order. Epoch 0 is before the first record.
-	Epoch  uint32
-	Number uint64
+	Epoch  uint32 `json:"Epoch"`
+	Number uint64 `json:"Number"`
 }
 
 // AuditPage is the result of an AuditQuery.
 type AuditPage struct {
-	Log     AuditLog
-	Entries []AuditEntry
+	Log     AuditLog     `json:"Log"`
+	Entries []AuditEntry `json:"Entries"`
 	// Current is set if the shard's leader has responded. Any other replica may lack the newest records.
-	Current bool
+	Current bool `json:"Current"`
 }
 
 // ReadAuditPage returns the page that a query selects.

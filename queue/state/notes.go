@@ -19,11 +19,14 @@ const (
 // Note is a shared key-value entry with an optional expiry time. Its key and value are opaque to the code that
 // stores it.
 type Note struct {
-	Key, Value string
+	Key   string `json:"Key"`
+	Value string `json:"Value"`
 	// At is when it was written. Until is when it expires; zero means never.
-	At, Until time.Time
+	At    time.Time `json:"At"`
+	Until time.Time `json:"Until"`
 	// By and Why are the operator and the reason, if an operator wrote it.
-	By, Why string
+	By  string `json:"By"`
+	Why string `json:"Why"`
 }
 
 // Expired reports whether the entry has expired.

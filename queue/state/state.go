@@ -53,25 +53,25 @@ type (
 
 // Message is a queued message: its Accepted event, without content, and its delivery status.
 type Message struct {
-	Accepted event.Accepted
+	Accepted event.Accepted `json:"Accepted"`
 	// At is when it was accepted.
-	At         time.Time
-	Recipients []Recipient
+	At         time.Time   `json:"At"`
+	Recipients []Recipient `json:"Recipients"`
 	// Attempts is the number of claims so far. The next one has Number Attempts+1.
-	Attempts uint32
+	Attempts uint32 `json:"Attempts"`
 	// Held is true if no recipient is tried until the message is released. It is false if only some of the
 	// queued recipients are held.
-	Held    bool
-	HeldBy  string
-	HeldWhy string
+	Held    bool   `json:"Held"`
+	HeldBy  string `json:"HeldBy"`
+	HeldWhy string `json:"HeldWhy"`
 	// HeldSingly is set if Held results only from the holds of its recipients.
-	HeldSingly bool `json:",omitzero"`
+	HeldSingly bool `json:"HeldSingly,omitzero"`
 	// Hosts is the routing override of the whole message, if any. See HostsOf.
-	Hosts []string
+	Hosts []string `json:"Hosts"`
 	// Reroutes counts the reroutes since the first one of single recipients.
-	Reroutes uint32 `json:",omitzero"`
+	Reroutes uint32 `json:"Reroutes,omitzero"`
 	// Suspended is true if the message was restored from a backup, or imported, and has not been resumed.
-	Suspended bool
+	Suspended bool `json:"Suspended"`
 }
 
 // HeldMessage is a held message and the start of its hold.

@@ -14,17 +14,19 @@ import (
 // Undelivered is a queued or completed message with failed recipients about whom its sender has not been told.
 // Its content and history are retained. It is a dead letter if one of its bounces has failed.
 type Undelivered struct {
-	ID mail.MessageID
+	ID mail.MessageID `json:"ID"`
 	// Owner is the message's application. Client is the address of its client, unless that has authenticated
 	// or is recorded as our own.
-	Owner, Client string
-	Size          int64
+	Owner  string `json:"Owner"`
+	Client string `json:"Client"`
+	Size   int64  `json:"Size"`
 	// Waiting counts the bounces whose result is not recorded yet, and Failed those that did not arrive.
-	Waiting, Failed uint32
+	Waiting uint32 `json:"Waiting"`
+	Failed  uint32 `json:"Failed"`
 	// Since is when a bounce last failed or, before that, when the first recipient did.
-	Since time.Time
+	Since time.Time `json:"Since"`
 	// SoleHolder is set once neither the queue nor an index of retained messages needs the content.
-	SoleHolder bool
+	SoleHolder bool `json:"SoleHolder"`
 
 	parts uint32
 	key   encryption.KeyID

@@ -87,7 +87,9 @@ func readReport(dir fs.FS, name string, report any) error {
 	if err != nil {
 		return err
 	}
-	var header struct{ Provenance provenance.Record }
+	var header struct {
+		Provenance provenance.Record `json:"Provenance"`
+	}
 	for _, into := range []any{&header, report} {
 		if err := json.Unmarshal(text, into); err != nil {
 			return fmt.Errorf("%s: %w", name, err)

@@ -156,9 +156,9 @@ type Expansion struct {
 
 // Child is a route.Child as the nodes exchange it.
 type Child struct {
-	Address mail.Address
-	Item    string
-	Self    bool
+	Address mail.Address `json:"Address"`
+	Item    string       `json:"Item"`
+	Self    bool         `json:"Self"`
 }
 
 // Client is the leader's end of one delegation. It is not safe for concurrent use.

@@ -14,9 +14,9 @@ import (
 // Entry is one entry of an alias file.
 type Entry struct {
 	// Line is its first line, starting at 1.
-	Line int
+	Line int `json:"Line"`
 	// Items is the unparsed list.
-	Items string
+	Items string `json:"Items"`
 }
 
 // Table is a parsed alias file. It stores only the text and an index into it, because files may have millions
@@ -41,10 +41,10 @@ type indexEntry struct {
 
 // LineProblem is a problem on one line of a file.
 type LineProblem struct {
-	Line int
-	What string
+	Line int    `json:"Line"`
+	What string `json:"What"`
 	// Harmless is set if the entry may work as it is meant anyway.
-	Harmless bool
+	Harmless bool `json:"Harmless"`
 }
 
 // String formats the fault as "line: what".

@@ -50,8 +50,14 @@ type selector interface{ checkFilters(request []byte) error }
 // would look like no filter at all, and select more mail.
 func (Selection) checkFilters(request []byte) error {
 	var raw struct {
-		Query, App, Login, State, Domain, Sender, If json.RawMessage
-		EncryptionKey                                json.RawMessage `json:"encryption_key"`
+		Query         json.RawMessage `json:"Query"`
+		App           json.RawMessage `json:"App"`
+		Login         json.RawMessage `json:"Login"`
+		State         json.RawMessage `json:"State"`
+		Domain        json.RawMessage `json:"Domain"`
+		Sender        json.RawMessage `json:"Sender"`
+		If            json.RawMessage `json:"If"`
+		EncryptionKey json.RawMessage `json:"encryption_key"`
 	}
 	_ = json.Unmarshal(request, &raw) // the caller has decoded it already
 	for _, f := range []struct {

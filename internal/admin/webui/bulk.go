@@ -24,13 +24,15 @@ import (
 // progress to the others on request.
 type BulkProgress struct {
 	// Act is the action's name in URLs, and Back the page from which it was started.
-	Act, Back string
+	Act  string `json:"Act"`
+	Back string `json:"Back"`
 	// All is the number of selected messages, and Tried how many have been processed.
-	All, Tried int
+	All   int `json:"All"`
+	Tried int `json:"Tried"`
 	// Left counts the messages that the action skipped or failed for, by reason.
-	Left map[string]int
+	Left map[string]int `json:"Left"`
 	// Unknown counts those among them on which it may have taken effect anyway.
-	Unknown int
+	Unknown int `json:"Unknown"`
 	// Changed names the first messages that it has changed.
 	Changed []mail.MessageID `json:"changed,omitempty"`
 	// Partial names the first messages of which it has changed only some recipients, and PartialCount counts them all.
@@ -43,10 +45,10 @@ type BulkProgress struct {
 	// Warnings lists the distinct warnings of the requests.
 	Warnings []string `json:"warnings,omitempty"`
 	// One is the message ID if only one message is selected.
-	One  string
-	Over bool
+	One  string `json:"One"`
+	Over bool   `json:"Over"`
 	// Error is why the action ended before it had processed all messages.
-	Error string
+	Error string `json:"Error"`
 }
 
 const (

@@ -162,10 +162,10 @@ func problem(status int, headline string, notes ...string) page {
 
 // notice is the template data of the pages "problem" and "done".
 type notice struct {
-	Headline presenter.Line
-	Notes    []presenter.Line
-	Left     []presenter.Line
-	Actions  []presenter.Button
+	Headline presenter.Line     `json:"Headline"`
+	Notes    []presenter.Line   `json:"Notes"`
+	Left     []presenter.Line   `json:"Left"`
+	Actions  []presenter.Button `json:"Actions"`
 }
 
 // writePage renders p with the navigation and footer, and writes it to the client.

@@ -48,8 +48,8 @@ type Issued struct {
 // Challenges holds the addresses on which a node answers ACME challenges. An empty address disables that
 // challenge type.
 type Challenges struct {
-	HTTP string `yaml:"http" type:"host:port" show:"shown" doc:"Address on which this node answers ACME http-01 challenges, usually ~\":80\"~"`
-	TLS  string `yaml:"tls" type:"host:port" show:"shown" doc:"Address on which this node answers ACME tls-alpn-01 challenges, usually ~\":443\"~"`
+	HTTP string `yaml:"http" type:"host:port" show:"shown" doc:"Address on which this node answers ACME http-01 challenges, usually ~\":80\"~" json:"HTTP"`
+	TLS  string `yaml:"tls" type:"host:port" show:"shown" doc:"Address on which this node answers ACME tls-alpn-01 challenges, usually ~\":443\"~" json:"TLS"`
 }
 
 // Files returns pointers to the file paths that are set, by configuration key.

@@ -59,15 +59,15 @@ type Source struct {
 // act on it. The zero Class stands for a positive reply or none.
 type Class struct {
 	// Rule is the rule that matched, or nil. It must not be modified.
-	Rule *Row
+	Rule *Row `json:"Rule"`
 	// Meaning and Action are "" if the reply is not recognized.
-	Meaning Meaning
-	Scope   Scope
-	Action  Action
+	Meaning Meaning `json:"Meaning"`
+	Scope   Scope   `json:"Scope"`
+	Action  Action  `json:"Action"`
 	// Temporary is set for a 4xx reply, and for a 5xx reply that reports a limit that will pass.
-	Temporary bool
+	Temporary bool `json:"Temporary"`
 	// Custom is set if the administrator has added or changed Rule.
-	Custom bool
+	Custom bool `json:"Custom"`
 }
 
 // Limit reports whether the reply is about a limit on all of our mail to the destination. The message itself is

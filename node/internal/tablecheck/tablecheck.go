@@ -29,11 +29,11 @@ type Files interface {
 // Problem is a mistake in a line of a file, or in one of the pairs at a key path of the configuration.
 type Problem struct {
 	Position
-	Message string
+	Message string `json:"Message"`
 	// Entry identifies the line wherever it moves. It may be secret.
-	Entry string
+	Entry string `json:"Entry"`
 	// Harmful is set for a defect.
-	Harmful bool
+	Harmful bool `json:"Harmful"`
 }
 
 // Find returns the problems in the tables of f, with at most one for each line and use of a file. z analyzes its expressions.
@@ -72,9 +72,9 @@ type checker struct {
 
 // Position is a line of a file, or one of the pairs at a key path of the configuration.
 type Position struct {
-	Source string
-	Inline bool
-	Line   int
+	Source string `json:"Source"`
+	Inline bool   `json:"Inline"`
+	Line   int    `json:"Line"`
 }
 
 // LookupPosition returns the position of a line in the lookup with this index. file is "" for pairs.

@@ -166,7 +166,9 @@ func (o *order) placeReplacement(ctx context.Context, names []string) (*acme.Ord
 		if resp, err = send(ctx, o.client.HTTPClient, http.MethodPost, directory.OrderURL, body); err != nil {
 			return nil, err
 		}
-		var problem struct{ Type string }
+		var problem struct {
+			Type string `json:"Type"`
+		}
 		_ = json.NewDecoder(io.LimitReader(resp.Body, maxDocumentBytes)).Decode(&problem) // the status decides
 		_ = resp.Body.Close()
 		if resp.StatusCode < http.StatusMultipleChoices {

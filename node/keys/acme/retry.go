@@ -92,7 +92,9 @@ func (t boundedWaitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 	if err != nil {
 		return nil, err
 	}
-	var object struct{ Status string }
+	var object struct {
+		Status string `json:"Status"`
+	}
 	_ = json.Unmarshal(body, &object) // a certificate chain is not JSON
 	if object.Status == acme.StatusPending || object.Status == acme.StatusProcessing {
 		return nil, retryLaterError{after}

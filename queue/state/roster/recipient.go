@@ -30,39 +30,44 @@ func (p Phase) IsQueued() bool { return p <= InFlight || p == Held }
 // Recipient is a recipient with its delivery status.
 type Recipient struct {
 	mail.Recipient
-	Phase Phase
+	Phase Phase `json:"Phase"`
 	// Attempt is the number of the latest attempt that claimed this recipient.
-	Attempt uint32
+	Attempt uint32 `json:"Attempt"`
 	// Tries counts the deferrals that were caused by an error.
-	Tries uint32
+	Tries uint32 `json:"Tries"`
 	// Due is the time of the next attempt for a Pending recipient, or a Held one after its release.
-	Due time.Time
+	Due time.Time `json:"Due"`
 	// FirstFailed is the time of the first such deferral, or zero.
-	FirstFailed time.Time
+	FirstFailed time.Time `json:"FirstFailed"`
 	// LastFailed is the time of the last such deferral, or zero.
-	LastFailed time.Time
+	LastFailed time.Time `json:"LastFailed"`
 	// Error, Reply and Host are those of the last outcome.
-	Error event.ErrorKind
-	Reply mail.Reply
-	Host  string
+	Error event.ErrorKind `json:"Error"`
+	Reply mail.Reply      `json:"Reply"`
+	Host  string          `json:"Host"`
 	// Doubts counts the attempts that ended in doubt.
-	Doubts uint32
+	Doubts uint32 `json:"Doubts"`
 	// Warned counts the delay warnings.
-	Warned uint32
+	Warned uint32 `json:"Warned"`
 	Origin
 	// Expansion is set once this recipient has been expanded, fully or in part.
-	Expansion *Expansion
+	Expansion *Expansion `json:"Expansion"`
 	// Hold is set while an operator holds this recipient alone. It is then Held, or still InFlight.
-	Hold *Hold `json:",omitzero"`
+	Hold *Hold `json:"Hold,omitzero"`
 	// Reroute is set if an operator has rerouted this recipient alone.
-	Reroute *Reroute `json:",omitzero"`
+	Reroute *Reroute `json:"Reroute,omitzero"`
 }
 
 // Hold is an operator's hold of one recipient. It is immutable.
-type Hold struct{ By, Why string }
+type Hold struct {
+	By  string `json:"By"`
+	Why string `json:"Why"`
+}
 
 // Reroute is an operator's routing override for one recipient. It is immutable.
-type Reroute struct{ Hosts []string }
+type Reroute struct {
+	Hosts []string `json:"Hosts"`
+}
 
 // Requeue ends the recipient's attempt, if it has one, and sets the time of the next.
 func (r *Recipient) Requeue(due time.Time) {
@@ -79,17 +84,17 @@ func (r *Recipient) IsQuarantined() bool { return r.Phase == Held && r.Hold == n
 // Origin describes a recipient that was not in the original envelope.
 type Origin struct {
 	// Parent is 1 + the index of the recipient that this one replaces, or 0 if it replaces none.
-	Parent uint32
+	Parent uint32 `json:"Parent"`
 	// Item is an alias's "|command" or "/file" target.
-	Item string
+	Item string `json:"Item"`
 	// Apart exempts this recipient from the Handling of its parent's Expansion.
-	Apart bool
+	Apart bool `json:"Apart"`
 }
 
 // Expansion records the router that expanded a recipient, and its settings for the results.
 type Expansion struct {
-	Router   string
-	Handling mail.Handling
+	Router   string        `json:"Router"`
+	Handling mail.Handling `json:"Handling"`
 }
 
 // Close completes the recipient with a final phase.

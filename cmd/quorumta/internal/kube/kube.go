@@ -91,7 +91,9 @@ func (c *Client) Patch(ctx context.Context, change Object) error {
 
 // Pods returns the pods that match a label selector.
 func (c *Client) Pods(ctx context.Context, selector string) ([]Pod, error) {
-	var list struct{ Items []Pod }
+	var list struct {
+		Items []Pod `json:"Items"`
+	}
 	err := c.call(ctx, http.MethodGet, Pod{}.collection(c.Namespace)+"?labelSelector="+url.QueryEscape(selector), nil, &list)
 	return list.Items, err
 }
@@ -120,7 +122,9 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 	case resp.StatusCode == http.StatusConflict:
 		err = ErrConflict
 	case resp.StatusCode >= http.StatusMultipleChoices:
-		var status struct{ Message string }
+		var status struct {
+			Message string `json:"Message"`
+		}
 		_ = body.Decode(&status) // the status line suffices
 		err = fmt.Errorf("%s: %s", resp.Status, status.Message)
 	case out != nil:

@@ -63,12 +63,14 @@ type StatefulSet struct {
 		Template struct {
 			Meta `json:"metadata"`
 			Spec struct {
-				Containers []Container
-				Volumes    []Volume
-			}
-		}
-	}
-	Status struct{ UpdateRevision string }
+				Containers []Container `json:"Containers"`
+				Volumes    []Volume    `json:"Volumes"`
+			} `json:"Spec"`
+		} `json:"Template"`
+	} `json:"Spec"`
+	Status struct {
+		UpdateRevision string `json:"UpdateRevision"`
+	} `json:"Status"`
 }
 
 func (StatefulSet) collection(namespace string) string {
@@ -89,38 +91,48 @@ func (s StatefulSet) Env(name string) string {
 
 // Container is a container in a pod template.
 type Container struct {
-	Env []struct{ Name, Value string }
+	Env []struct {
+		Name  string `json:"Name"`
+		Value string `json:"Value"`
+	} `json:"Env"`
 }
 
 // Volume is a volume in a pod template.
 type Volume struct {
-	Name        string
+	Name        string `json:"Name"`
 	DownwardAPI struct {
 		Items []struct {
-			Path     string
-			FieldRef struct{ FieldPath string }
-		}
-	}
+			Path     string `json:"Path"`
+			FieldRef struct {
+				FieldPath string `json:"FieldPath"`
+			} `json:"FieldRef"`
+		} `json:"Items"`
+	} `json:"DownwardAPI"`
 }
 
 // Pod is a group of containers.
 type Pod struct {
 	Meta   `json:"metadata"`
 	Status struct {
-		Conditions        []Condition
-		ContainerStatuses []ContainerStatus
-	}
+		Conditions        []Condition       `json:"Conditions"`
+		ContainerStatuses []ContainerStatus `json:"ContainerStatuses"`
+	} `json:"Status"`
 }
 
 func (Pod) collection(namespace string) string { return "/api/v1/namespaces/" + namespace + "/pods" }
 
 // Condition is one aspect of a pod's status.
-type Condition struct{ Type, Status string }
+type Condition struct {
+	Type   string `json:"Type"`
+	Status string `json:"Status"`
+}
 
 // ContainerStatus is the state of a container.
 type ContainerStatus struct {
-	Name  string
-	State struct{ Running *struct{} }
+	Name  string `json:"Name"`
+	State struct {
+		Running *struct{} `json:"Running"`
+	} `json:"State"`
 }
 
 // IsReady reports whether the pod is ready and is not being deleted.

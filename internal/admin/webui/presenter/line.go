@@ -11,10 +11,10 @@ type Line []Piece
 
 // Piece is a part of a Line that is of one kind.
 type Piece struct {
-	Text string
-	Kind Kind
+	Text string `json:"Text"`
+	Kind Kind   `json:"Kind"`
 	// To is the target of a Link or Anchor.
-	To string
+	To string `json:"To"`
 }
 
 // Kind says where a piece's text comes from and how it is displayed.

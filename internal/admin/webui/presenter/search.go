@@ -46,10 +46,12 @@ type SearchRow struct {
 
 // Button links to an action or another page.
 type Button struct {
-	Name, To          string
-	Main, Destructive bool
+	Name        string `json:"Name"`
+	To          string `json:"To"`
+	Main        bool   `json:"Main"`
+	Destructive bool   `json:"Destructive"`
 	// ID, if set, is a message that the button acts on without confirmation.
-	ID string
+	ID string `json:"ID"`
 }
 
 // Hint is an example query.

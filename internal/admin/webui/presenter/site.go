@@ -467,8 +467,10 @@ func describeOverrides(c Clock, s *api.Sites) (all []Line) {
 	}
 	for _, x := range s.Throttles {
 		var subject struct {
-			Rule, Reply, Avoid string
-			Scale              float64
+			Rule  string  `json:"Rule"`
+			Reply string  `json:"Reply"`
+			Avoid string  `json:"Avoid"`
+			Scale float64 `json:"Scale"`
 		}
 		_ = json.Unmarshal(x.Details, &subject)
 		l := Of("Throttled by the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))

@@ -56,8 +56,9 @@ type Refresh struct {
 
 // Page is a navigation link. Here marks the current page.
 type Page struct {
-	Name, To string
-	Current  bool
+	Name    string `json:"Name"`
+	To      string `json:"To"`
+	Current bool   `json:"Current"`
 }
 
 // Set holds the parsed templates of all pages. It is safe for concurrent use.

@@ -153,11 +153,13 @@ func (s *scan) explainWriteError(err error) error {
 
 // verdict holds the parts of rspamd's response that we use.
 type verdict struct {
-	Skipped bool `json:"is_skipped"`
-	Score   float64
-	Action  string
-	Symbols map[string]struct{ Score float64 }
-	Error   string
+	Skipped bool    `json:"is_skipped"`
+	Score   float64 `json:"Score"`
+	Action  string  `json:"Action"`
+	Symbols map[string]struct {
+		Score float64 `json:"Score"`
+	} `json:"Symbols"`
+	Error string `json:"Error"`
 }
 
 // readReply reads and parses the response, and records the outcome on the connection.

@@ -24,8 +24,8 @@ const taskEnv = "QUORUMTA_AUTHTEST"
 // task describes the DNS records and the command for a child process.
 type task struct {
 	// Records are lines of a master file.
-	Records string
-	Command []string
+	Records string   `json:"Records"`
+	Command []string `json:"Command"`
 }
 
 // Main is the TestMain for packages that use Run, which re-executes the test binary as the child.

@@ -8,11 +8,12 @@ import (
 
 // CachedPolicy is a cached policy, valid until Until.
 type CachedPolicy struct {
-	Policy Policy
+	Policy Policy `json:"Policy"`
 	// ID is the policy ID from the TXT record.
-	ID string
+	ID string `json:"ID"`
 	// Fetched is the time of the download, and Until is Policy.MaxAge later.
-	Fetched, Until time.Time
+	Fetched time.Time `json:"Fetched"`
+	Until   time.Time `json:"Until"`
 }
 
 // Cache stores policies across nodes and restarts. It is called concurrently. It may lose entries, since each

@@ -26,13 +26,13 @@ const (
 
 // Policy is a parsed MTA-STS policy (RFC 8461, section 3.2).
 type Policy struct {
-	Mode Mode
+	Mode Mode `json:"Mode"`
 	// MX holds the lowercase patterns of allowed hosts. A leading "*." matches exactly one label.
-	MX []string
+	MX []string `json:"MX"`
 	// MaxAge is how long the policy may be cached.
-	MaxAge time.Duration
+	MaxAge time.Duration `json:"MaxAge"`
 	// Lines holds the lines of the policy file, for TLS reports (RFC 8460, section 4.4).
-	Lines []string
+	Lines []string `json:"Lines"`
 }
 
 // Parser limits. Those on file size and max_age come from the RFC (sections 3.2 and 3.3); the other two are
