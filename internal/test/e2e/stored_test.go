@@ -27,7 +27,8 @@ import (
 //	COMPAT_WRITE=1 COMPAT_PROGRAM=/tmp/release/quorumta go test ./internal/test/e2e -run OfferedStores
 //
 // Append "/level_7", or the release's format version, to that pattern. With only COMPAT_PROGRAM set, the
-// release itself is tested, and must pass.
+// release itself is tested, and must pass. For a release that lacks the key next_hop_check, set CheckNextHops
+// in the cluster options.
 type release struct {
 	name, files, output string
 	// withKeys is set if the files include the certificates, which the cluster map pins. A node renews an
