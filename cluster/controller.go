@@ -36,7 +36,7 @@ func (c *controlMachine) Apply(view View, batch Batch, entry Entry) []Result {
 	return []Result{resultApplied}
 }
 
-// Publish implements fold.Publisher. A map is published only after it is stored, so that the content of the
+// Publish implements Machine. A map is published only after it is stored, so that the content of the
 // items it lists can be read.
 func (c *controlMachine) Publish() {
 	if c.applied != nil {
@@ -50,6 +50,21 @@ func (c *controlMachine) Lead(uint64) {}
 
 // Unlead implements Machine.
 func (c *controlMachine) Unlead() {}
+
+// Skipped implements Machine. A skipped change has no effect.
+func (c *controlMachine) Skipped(View, Batch, Entry) []Result { return nil }
+
+// Restored implements Machine.
+func (c *controlMachine) Restored() {}
+
+// Empty implements Machine. The control group is never deleted.
+func (c *controlMachine) Empty(View) bool { return false }
+
+// Checksum implements Machine.
+func (c *controlMachine) Checksum() uint64 { return 0 }
+
+// Close implements Machine.
+func (c *controlMachine) Close() {}
 
 // controlMap returns the cluster map stored in this node's replica of the control group, or a map of version 0
 // if there is none.

@@ -30,7 +30,7 @@ func (n *Node) Holders(shard ShardID) []string {
 	return append(responsive, unresponsive...)
 }
 
-// LeaderChecksum returns the checksum that the shard's leader last reported for its Checksummer. It returns 0
+// LeaderChecksum returns the checksum that the shard's leader last reported for its Machine. It returns 0
 // if there is none, or if this node is the leader.
 func (n *Node) LeaderChecksum(shard ShardID) uint64 {
 	_, at := n.peers.Leader(shard)

@@ -20,11 +20,7 @@ type KeySource interface {
 	// Configured reports whether the node is meant to have keys, and Err why they could not be loaded.
 	Configured() bool
 	Err() error
-}
-
-// retainingKeySource is a KeySource that keeps loaded keys which are missing from its file or command.
-type retainingKeySource interface {
-	// MemoryOnly returns the loaded keys that a restart would lose.
+	// MemoryOnly returns the loaded keys that a restart would lose, because their file or command lacks them.
 	MemoryOnly() []encryption.KeyID
 }
 
@@ -69,10 +65,10 @@ func (n *Node) ring() *encryption.Ring {
 
 // memoryOnlyKeys returns the loaded keys that this node would lose in a restart.
 func (n *Node) memoryOnlyKeys() []encryption.KeyID {
-	if source, ok := n.o.Keys.(retainingKeySource); ok {
-		return source.MemoryOnly()
+	if n.o.Keys == nil {
+		return nil
 	}
-	return nil
+	return n.o.Keys.MemoryOnly()
 }
 
 // wantsKeys reports whether this node is configured for encryption.

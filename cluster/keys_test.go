@@ -31,7 +31,9 @@ type testKeys struct {
 
 func (k *testKeys) Ring() *encryption.Ring { return k.ring.Load() }
 func (k *testKeys) Configured() bool       { return k.Ring() != nil }
-func (k *testKeys) Err() error             { return nil }
+
+func (*testKeys) MemoryOnly() []encryption.KeyID { return nil }
+func (k *testKeys) Err() error                   { return nil }
 
 // use loads the keys, and returns the ID of the last.
 func (k *testKeys) use(lines ...string) encryption.KeyID {

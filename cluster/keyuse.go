@@ -25,16 +25,7 @@ const (
 // KeyCounts counts the messages and secrets in a shard's state by key.
 type KeyCounts = peers.KeyCounts
 
-// KeyUser is a Machine whose state contains encrypted data. Its methods are called from any goroutine.
-type KeyUser interface {
-	// CountKeys is called about once a second while encryption is on.
-	CountKeys(view View) KeyCounts
-	// SecretPrefix returns the prefix of the rows that hold secrets. Their old values are erased from disk after
-	// they have been encrypted again.
-	SecretPrefix() []byte
-}
-
-// CountKeys implements KeyUser.
+// CountKeys implements Machine.
 func (c *controlMachine) CountKeys(view View) KeyCounts {
 	counts := KeyCounts{Secrets: map[encryption.KeyID]uint64{}}
 	for _, x := range controller.Read(view).Items {
@@ -45,7 +36,7 @@ func (c *controlMachine) CountKeys(view View) KeyCounts {
 	return counts
 }
 
-// SecretPrefix implements KeyUser.
+// SecretPrefix implements Machine.
 func (c *controlMachine) SecretPrefix() []byte { return []byte(controller.ContentPrefix) }
 
 // ReportKeys sets a function that returns the keys of the data that this node stores outside its replicas, so that
@@ -138,18 +129,17 @@ func (w *keyWatch) sample(m control.Map, now time.Time) peers.KeyUse {
 // count returns the counts of a replica's state. Once all of its secrets have the active key, it has the store erase
 // their earlier values.
 func (w *keyWatch) count(r *replica, known *replicaKeys, active encryption.KeyID) KeyCounts {
-	user, ok := r.machine.(KeyUser)
-	if !ok || r.Err() != nil { // a damaged state cannot be read
+	if r.machine == nil || r.Err() != nil { // a damaged state cannot be read
 		return KeyCounts{}
 	}
 	view := r.View()
 	defer view.Close()
-	counts := user.CountKeys(view)
+	counts := r.machine.CountKeys(view)
 	if len(counts.Secrets) > 1 || (len(counts.Secrets) == 1 && counts.Secrets[active] == 0) {
 		known.erasedFor = 0
 	} else if known.erasedFor != active {
 		known.erasedFor = active
-		localOf(w.node).store.EraseOverwritten(r.shard, user.SecretPrefix())
+		localOf(w.node).store.EraseOverwritten(r.shard, r.machine.SecretPrefix())
 	}
 	return counts
 }

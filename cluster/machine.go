@@ -17,8 +17,6 @@ type ShardID = uint16
 
 // Types used by a shard's state machine.
 type (
-	// Machine applies the entries of a shard.
-	Machine = group.Machine
 	// View reads a shard's state.
 	View = group.View
 	// Batch collects the effects of entries.
@@ -29,24 +27,23 @@ type (
 	Result = group.Result
 )
 
-// Emptier is a Machine that can report when its shard holds no data, so that a retiring shard can be deleted.
-// Without it, a shard is never deleted.
-type Emptier interface {
-	// Empty is called on the shard's leader about once a second while the shard is retiring.
+// Machine applies the entries of a shard.
+type Machine interface {
+	group.Machine
+	// Empty reports whether the shard holds no data, so that it can be deleted. It is called on the shard's leader
+	// about once a second while the shard is retiring.
 	Empty(view View) bool
-}
-
-// Checksummer is a Machine with data that nodes without a replica cache. The leader's status reports carry
-// its checksum, so that these nodes need not poll for changes.
-type Checksummer interface {
-	// Checksum returns a checksum of that data, or 0 if it is unknown. It is called often, from any goroutine.
+	// Checksum returns a checksum of the data that nodes without a replica cache, or 0 if it is unknown. The leader's
+	// status reports carry it, so that these nodes need not poll for changes. It is called often, from any goroutine.
 	Checksum() uint64
-}
-
-// Closer is a Machine that is notified when this node's replica is deleted.
-type Closer interface {
-	// Close is called once, after the last Apply and Unlead. If the shard is opened again later, it gets a new
-	// machine.
+	// CountKeys counts the encrypted data by key. It is called from any goroutine, about once a second while
+	// encryption is on.
+	CountKeys(view View) KeyCounts
+	// SecretPrefix returns the prefix of the rows that hold secrets. Their old values are erased from disk after
+	// they have been encrypted again. It is called from any goroutine.
+	SecretPrefix() []byte
+	// Close is called once when this node's replica is deleted, after the last Apply and Unlead. If the shard is
+	// opened again later, it gets a new machine.
 	Close()
 }
 

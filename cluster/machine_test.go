@@ -22,7 +22,7 @@ type register struct {
 	hold chan struct{}
 }
 
-// Empty implements cluster.Emptier.
+// Empty implements cluster.Machine.
 func (r *register) Empty(view cluster.View) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -30,7 +30,7 @@ func (r *register) Empty(view cluster.View) bool {
 	return r.empty && !late
 }
 
-// Close implements cluster.Closer.
+// Close implements cluster.Machine.
 func (r *register) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -89,3 +89,11 @@ func (r *register) Unlead() {
 	}
 	r.term = 0
 }
+
+func (*register) Skipped(cluster.View, cluster.Batch, cluster.Entry) []cluster.Result { return nil }
+
+func (*register) Publish()                                 {}
+func (*register) Restored()                                {}
+func (*register) Checksum() uint64                         { return 0 }
+func (*register) CountKeys(cluster.View) cluster.KeyCounts { return cluster.KeyCounts{} }
+func (*register) SecretPrefix() []byte                     { return []byte("secret/") }

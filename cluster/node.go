@@ -195,8 +195,7 @@ func (n *Node) openIdentity() (*identity.Identity, error) {
 }
 
 // Host sets the function that creates each shard's state machine. It must be called once, before Run. machine
-// is called at once for the existing replicas, and later, from another goroutine, for new ones. A Machine may
-// also implement group.Skipper, group.Restorer, Emptier, Checksummer, KeyUser and Closer.
+// is called at once for the existing replicas, and later, from another goroutine, for new ones.
 func (n *Node) Host(machine func(ShardID) Machine) {
 	n.machine = machine
 	for _, spec := range localOf(n).ready {

@@ -120,8 +120,8 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 	if shard.Sealed == r.sealed {
 		at.Sealed = r.sealed
 	}
-	if m, ok := r.machine.(Checksummer); ok && s.Leads {
-		at.Checksum = m.Checksum()
+	if r.machine != nil && s.Leads {
+		at.Checksum = r.machine.Checksum()
 	}
 	if _, leading := r.Term(); !leading {
 		return at
@@ -135,10 +135,10 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 			at.Office.Others = append(at.Office.Others, string(server.ID))
 		}
 	}
-	if e, can := r.machine.(Emptier); can && shard.Retiring {
+	if r.machine != nil && shard.Retiring {
 		ended := at.Sealed != 0 && n.allSealed(at.Office, shard)
 		v := r.View()
-		at.Office.Empty = e.Empty(v)
+		at.Office.Empty = r.machine.Empty(v)
 		v.Close()
 		if _, stillLeading := r.Term(); ended && stillLeading && at.Office.Empty {
 			at.Office.Ended = shard.Sealed

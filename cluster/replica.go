@@ -22,8 +22,8 @@ import (
 type replica struct {
 	*group.Group
 	shard   ShardID
-	machine Machine
-	sealed  uint64 // the version of the cluster map that sealed the shard, or 0
+	machine Machine // nil on a witness
+	sealed  uint64  // the version of the cluster map that sealed the shard, or 0
 }
 
 var _ replicas.Replica = (*replica)(nil)
@@ -140,8 +140,8 @@ func (l localReplicas) Close(shard uint16) bool {
 
 // Drop implements replicas.Node.
 func (l localReplicas) Drop(shard uint16) error {
-	if c, ok := l.node.machines[shard].(Closer); ok {
-		c.Close()
+	if machine := l.node.machines[shard]; machine != nil {
+		machine.Close()
 	}
 	delete(l.node.machines, shard)
 	return localOf(l.node).store.Drop(shard)

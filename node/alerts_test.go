@@ -16,6 +16,7 @@ import (
 
 	"quorumta/delivery/site"
 	"quorumta/internal/config"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/sim"
 	"quorumta/mail"
@@ -58,7 +59,7 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 		dial := func(ctx context.Context, to netip.AddrPort) (net.Conn, error) { return host.Dial(ctx, to.String()) }
 		sender := directmail.Sender{Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: rules.SMTPClientOptions(f), Dial: dial}}
 		from := mail.Address{Local: "q", Domain: "x.example"}
-		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"}, []byte("From: q@x.example\r\n\r\nhello\r\n"))
+		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"}, []byte("From: q@x.example\r\n\r\nhello\r\n"), loginbudget.Purpose{})
 		received := server.Take()
 		if accepted != len(received) || (err == nil) != (c.failure == "") || !strings.Contains(fmt.Sprint(err), c.failure) {
 			t.Errorf("%s: Send() = %d, %v; want %d, %q", c.settings, accepted, err, len(received), c.failure)

@@ -165,6 +165,6 @@ func (n *node) mentionFallbackMail(err error) error {
 type fallbackStore struct{ *fallbackqueue.Queue }
 
 // Begin implements smtp.Fallback.
-func (s fallbackStore) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (smtp.Upload, error) {
-	return s.Queue.Begin(ctx, f, received), nil
+func (s fallbackStore) Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (smtp.Upload, error) {
+	return s.Queue.Begin(ctx, f, w, received), nil
 }

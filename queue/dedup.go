@@ -50,8 +50,10 @@ func NamedFingerprint(submitter, key string) *Fingerprint {
 // BeginDeduplicated is Begin with deduplication: if the same message was submitted to any node within the last two
 // hours, Commit returns the first ID. A transaction that produces several messages starts one with BeginDeduplicated
 // and the others with Begin.
-func (q *Queue) BeginDeduplicated(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	return q.intake.BeginDeduplicated(ctx, f, prefix)
+//
+// Unless w is nil, the upload outlasts an outage for as long as w waits.
+func (q *Queue) BeginDeduplicated(ctx context.Context, f *Fingerprint, w OutageWaiter, prefix func(mail.MessageID) []byte) (*Upload, error) {
+	return q.intake.BeginDeduplicated(ctx, f, w, prefix)
 }
 
 // Find returns the ID of the message that was submitted with an idempotency key, or "" if there is none.

@@ -22,7 +22,7 @@ func (w *world) submitOnce(m *member, content string) (mail.MessageID, error) {
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "to", Domain: "b.example"}}},
 	}
 	fingerprint := queue.NewFingerprint("login ann", &e, "<1@a.example>")
-	u, err := m.queue.BeginDeduplicated(w.t.Context(), fingerprint, func(id mail.MessageID) []byte { return []byte(id) })
+	u, err := m.queue.BeginDeduplicated(w.t.Context(), fingerprint, nil, func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
 		return "", err
 	}

@@ -211,7 +211,7 @@ func TestDeduplicationKeyDoesNotConfirmContent(t *testing.T) {
 		var ids [2]mail.MessageID
 		for i := range ids {
 			f := NewFingerprint("ann", &s.Envelope, "<1@a.example>")
-			u, err := h.BeginDeduplicated(t.Context(), f, received)
+			u, err := h.BeginDeduplicated(t.Context(), f, nil, received)
 			if err == nil {
 				_, _ = io.MultiWriter(u, f).Write(smallSecret)
 				ids[i], err = u.Commit(s)

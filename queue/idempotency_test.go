@@ -26,7 +26,7 @@ func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 		}
 	}
 	send := func(key string) (mail.MessageID, error) {
-		u, err := h.BeginDeduplicated(t.Context(), NamedFingerprint("shop", key), received)
+		u, err := h.BeginDeduplicated(t.Context(), NamedFingerprint("shop", key), nil, received)
 		if err != nil {
 			return "", err
 		}
@@ -67,7 +67,7 @@ func TestIdempotencyKeyExpiresInFormerOwner(t *testing.T) {
 			elapsed.Add(int64(10 * time.Second))
 			h.Time()
 		}
-		u, err := h.BeginDeduplicated(t.Context(), NamedFingerprint("shop", "reminder"), received)
+		u, err := h.BeginDeduplicated(t.Context(), NamedFingerprint("shop", "reminder"), nil, received)
 		if err != nil {
 			t.Fatal(err)
 		}

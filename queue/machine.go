@@ -128,6 +128,9 @@ func (s *shard) Lead(term uint64) {
 // Unlead ends this node's leadership of the shard. It implements cluster.Machine.
 func (s *shard) Unlead() { s.q.shards.stopLeading(s.id) }
 
+// Publish implements cluster.Machine. It does nothing, because Apply publishes the records.
+func (s *shard) Publish() {}
+
 // Skipped is called instead of Apply for an entry that operators have chosen to skip because applying it
 // panics. It holds the messages that the entry names and rejects its groups. It accepts arbitrary bytes
 // (PROTOCOL 22).
@@ -161,7 +164,7 @@ func (s *shard) Restored() {
 // being retired.
 func (s *shard) Empty(view cluster.View) bool { return state.Empty(view) }
 
-// Checksum returns the checksum of the shard's shared key-value entries. It implements cluster.Checksummer.
+// Checksum returns the checksum of the shard's shared key-value entries. It implements cluster.Machine.
 func (s *shard) Checksum() uint64 { return s.q.notes.Checksum(s.id) }
 
 // Close is called, after Unlead, when this node no longer has a replica of the shard. It closes the history

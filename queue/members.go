@@ -46,7 +46,7 @@ func (m *members) Alive(name string) bool {
 		slices.ContainsFunc(m.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name && n.Alive })
 }
 
-// Holders returns the other members that may have a shard's data. It implements call.Placement.
+// Holders returns the other members that may have a shard's data. It implements call.Members.
 func (m *members) Holders(shard uint16) []string { return m.node.Holders(shard) }
 
 // Shards returns the IDs of the cluster's shards. It implements call.Leaders.

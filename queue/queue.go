@@ -329,11 +329,6 @@ func (q *Queue) Await(ctx context.Context) error {
 // OutageWaiter is a client that prefers a late reply to a refusal while no shard accepts mail.
 type OutageWaiter = intake.OutageWaiter
 
-// WithOutageWaiter returns a context for Begin whose upload outlasts an outage for as long as w waits.
-func WithOutageWaiter(ctx context.Context, w OutageWaiter) context.Context {
-	return intake.WithOutageWaiter(ctx, w)
-}
-
 // Strain returns the current commit latency: how long this node's clients wait after sending a message. It is
 // 0 if no mail is arriving.
 func (q *Queue) Strain() time.Duration { return q.intake.CommitLatency() }

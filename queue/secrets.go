@@ -86,10 +86,8 @@ func (q *Queue) reencryptShard(ctx context.Context, shard uint16, active *encryp
 	}
 }
 
-var _ cluster.KeyUser = (*shard)(nil)
-
 // CountKeys counts the shard's messages with content and its secret entries by key.
-// It implements cluster.KeyUser.
+// It implements cluster.Machine.
 func (s *shard) CountKeys(view cluster.View) cluster.KeyCounts {
 	counts := cluster.KeyCounts{Messages: map[encryption.KeyID]uint64{}, Secrets: map[encryption.KeyID]uint64{}}
 	for _, use := range state.KeysInUse(view) {
@@ -105,7 +103,7 @@ func (s *shard) CountKeys(view cluster.View) cluster.KeyCounts {
 	return counts
 }
 
-// SecretPrefix implements cluster.KeyUser.
+// SecretPrefix implements cluster.Machine.
 func (s *shard) SecretPrefix() []byte { return append([]byte{keys.Note}, SecretNotePrefix...) }
 
 // rowsPerCount is how many rows a call of CountKeys may scan on average.

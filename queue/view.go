@@ -90,6 +90,8 @@ type lazyView struct {
 	err error
 }
 
+var _ state.RowCache = (*lazyView)(nil)
+
 // Recall returns rows from the cache, or a single row from the store without opening a snapshot. It implements
 // state.RowCache.
 func (v *lazyView) Recall(keys ...[]byte) (rows [][]byte, ok bool) {

@@ -246,7 +246,7 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fingerprint, wait *outageWait) (*inboundStream, error) {
 	at := s.server.o.Now()
 	a := &inboundStream{Begin: func() (Upload, error) {
-		return s.beginStoring(queue.WithOutageWaiter(t.trace.ctx, wait), fingerprint, func(id mail.MessageID) []byte {
+		return s.beginStoring(t.trace.ctx, fingerprint, wait, func(id mail.MessageID) []byte {
 			return s.hideClient(receivedField(s.server.o.Hostname, s.client, &t.envelope, s.cipher, id, at))
 		})
 	}}

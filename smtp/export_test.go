@@ -3,8 +3,6 @@ package smtp
 import (
 	"io"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/smtp/wire"
 )
 
@@ -23,7 +21,7 @@ type wrappingBackend struct {
 	wrap func(io.Reader) io.Reader
 }
 
-func (b wrappingBackend) NewSession(c *wire.Conn) (gosmtp.Session, error) {
+func (b wrappingBackend) NewSession(c *wire.Conn) (wire.Session, error) {
 	s, err := b.port.NewSession(c)
 	if err != nil {
 		return nil, err

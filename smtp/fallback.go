@@ -14,7 +14,7 @@ type Fallback interface {
 	// Ready returns nil if a message could be accepted without the Store. It does not block.
 	Ready() error
 	// Begin replaces Store.Begin for these clients.
-	Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error)
+	Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error)
 }
 
 // mayFallBack reports whether a client is entitled to the fallback queue.
@@ -57,9 +57,9 @@ func (s *session) awaitStore(ctx context.Context) error {
 }
 
 // beginStoring starts the upload of a message of this client.
-func (s *session) beginStoring(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error) {
+func (s *session) beginStoring(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error) {
 	if s.port.mayFallBack(s.state) {
-		return s.server.o.Fallback.Begin(ctx, f, received)
+		return s.server.o.Fallback.Begin(ctx, f, w, received)
 	}
-	return s.server.o.Store.Begin(ctx, f, received)
+	return s.server.o.Store.Begin(ctx, f, w, received)
 }

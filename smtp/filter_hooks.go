@@ -48,7 +48,7 @@ func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Fact
 	}
 }
 
-// Unknown implements wire.UnknownCommandHandler by passing an unknown command to the filters. If no filter decides, the
+// Unknown implements wire.Session by passing an unknown command to the filters. If no filter decides, the
 // client gets the default reply.
 func (s *session) Unknown(command string) error {
 	if s.tx == nil {

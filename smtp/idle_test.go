@@ -138,7 +138,7 @@ func (slowStore) Write(p []byte) (int, error) { return len(p), nil }
 func (slowStore) Content() (io.Reader, error) { return nil, io.ErrUnexpectedEOF }
 func (slowStore) Abort()                      {}
 
-func (s slowStore) Begin(context.Context, *queue.Fingerprint, func(mail.MessageID) []byte) (smtp.Upload, error) {
+func (s slowStore) Begin(context.Context, *queue.Fingerprint, queue.OutageWaiter, func(mail.MessageID) []byte) (smtp.Upload, error) {
 	return s, nil
 }
 

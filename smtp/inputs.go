@@ -77,12 +77,6 @@ type recording struct {
 	discarded              bool
 }
 
-// LoginOrigins is an optional interface of Logins that lets authenticated mail be replayed.
-type LoginOrigins interface {
-	// LoginOrigin describes how a login authenticated at one of the backends, or returns "" if that is unknown.
-	LoginOrigin(logins []string, login string) string
-}
-
 // collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction.
 func (s *session) collectInputs(lookups int) policy.Inputs {
 	in := s.state.inputs
@@ -93,8 +87,8 @@ func (s *session) collectInputs(lookups int) policy.Inputs {
 	if s.nameResolved {
 		in = in.With(inName, "")
 	}
-	if origins, ok := s.port.policy().Logins.(LoginOrigins); ok && s.client.Login != "" {
-		if origin := origins.LoginOrigin(s.port.Logins, s.client.Login); origin != "" {
+	if logins := s.port.policy().Logins; logins != nil && s.client.Login != "" {
+		if origin := logins.LoginOrigin(s.port.Logins, s.client.Login); origin != "" {
 			in = in.With(inLogin, origin)
 		}
 	}

@@ -274,7 +274,7 @@ func (p *port) offers(ctx context.Context) parameter.Offers {
 }
 
 // NewSession implements wire.Backend.
-func (p *port) NewSession(c *wire.Conn) (gosmtp.Session, error) {
+func (p *port) NewSession(c *wire.Conn) (wire.Session, error) {
 	v := connStateFrom(c.Context())
 	s := newSession(p, c, v)
 	s.submission = p.submissionRules(v.addr)

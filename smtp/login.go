@@ -30,6 +30,14 @@ type Logins interface {
 	// for an unparsable author, which only an unrestricted login may use. An error is a temporary failure and
 	// is logged.
 	MaySend(ctx context.Context, logins []string, login string, a mail.Address) (bool, error)
+	// Holds reports whether a login made at the given time is still valid. It is not if the password has since
+	// been changed or revoked.
+	Holds(ctx context.Context, logins []string, login string, at time.Time) bool
+	// Names returns all names of a login's account, the primary name first. domains are the relay's domains.
+	Names(logins []string, login string, domains []string) []string
+	// LoginOrigin describes how a login authenticated at one of the backends, or returns "" if that is unknown.
+	// It lets authenticated mail be replayed.
+	LoginOrigin(logins []string, login string) string
 }
 
 const (
@@ -97,20 +105,11 @@ func (p *port) certificateLogin(state *tls.ConnectionState) string {
 	return strings.ToLower(known.Certified(p.Logins, name))
 }
 
-// Accounts is an optional interface of Logins that provides account details.
-type Accounts interface {
-	// Holds reports whether a login made at the given time is still valid. It is not if the password has since
-	// been changed or revoked.
-	Holds(ctx context.Context, logins []string, login string, at time.Time) bool
-	// Names returns all names of a login's account, the primary name first. domains are the relay's domains.
-	Names(logins []string, login string, domains []string) []string
-}
-
 // setLogin stores the client's login and the other names of its account.
 func (s *session) setLogin(login string) {
 	s.client.Login = login
 	s.logins = nil
-	if known, ok := s.port.policy().Logins.(Accounts); ok && login != "" {
+	if known := s.port.policy().Logins; known != nil && login != "" {
 		s.logins = known.Names(s.port.Logins, login, s.relayDomains())
 	}
 }
@@ -127,8 +126,8 @@ func (s *session) relayDomains() []string {
 // checkLoginValid returns a 421 reply if the client's login was revoked during the connection.
 func (s *session) checkLoginValid() error {
 	at := s.conn.LoggedIn()
-	known, ok := s.tx.policy.Logins.(Accounts)
-	if at.IsZero() || !ok {
+	known := s.tx.policy.Logins
+	if at.IsZero() || known == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.tracedContext(), sendAsTimeout)

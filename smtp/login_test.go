@@ -42,6 +42,12 @@ func (s fakeLogins) Check(ctx context.Context, logins []string, name, password s
 // Certified implements smtp.Logins.
 func (fakeLogins) Certified(_ []string, name string) string { return name }
 
+func (fakeLogins) Holds(context.Context, []string, string, time.Time) bool { return true }
+
+func (fakeLogins) Names([]string, string, []string) []string { return nil }
+
+func (fakeLogins) LoginOrigin([]string, string) string { return "" }
+
 func (fakeLogins) MaySend(_ context.Context, _ []string, login string, a mail.Address) (bool, error) {
 	if a.Domain == "away.example" {
 		return false, errors.New("no such table")

@@ -50,7 +50,7 @@ func (r *Recorded) Sender() string {
 	return r.From
 }
 
-// LoginOrigin returns the recorded result of LoginOrigins.LoginOrigin, or "".
+// LoginOrigin returns the recorded result of Logins.LoginOrigin, or "".
 func (r *Recorded) LoginOrigin() string {
 	origin, _ := r.Inputs.Get(inLogin)
 	return origin

@@ -12,8 +12,8 @@ type Store interface {
 	// Await waits briefly for the store to be able to accept messages, and fails if it cannot.
 	Await(ctx context.Context) error
 	// Begin starts an upload. received builds the message's first header field. The fingerprint identifies a
-	// resubmission; nil disables deduplication.
-	Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error)
+	// resubmission; nil disables deduplication. The upload outlasts an outage for as long as w waits.
+	Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error)
 	// MayWish and MayEditHeader report whether all members support the optional ESMTP parameters and header
 	// edits, respectively.
 	MayWish() bool
@@ -24,8 +24,8 @@ type Store interface {
 type queueStore struct{ *queue.Queue }
 
 // Begin implements Store.
-func (s queueStore) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error) {
-	u, err := s.BeginDeduplicated(ctx, f, received)
+func (s queueStore) Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error) {
+	u, err := s.BeginDeduplicated(ctx, f, w, received)
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,8 @@ type Cluster struct {
 	groups map[string]*measure.Group // by node
 }
 
+var _ Replicated = (*Cluster)(nil)
+
 // startTimeout is how long a cluster may take to start.
 const startTimeout = 2 * time.Minute
 

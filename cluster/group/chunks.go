@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/fetch"
+	"quorumta/cluster/group/fold"
 	"quorumta/cluster/store"
 	"quorumta/cluster/store/snapshot"
 	"quorumta/cluster/store/transfer"
@@ -25,7 +26,10 @@ type sharedSnapshots struct {
 	pins      *transfer.Pins
 }
 
-var _ fetch.Chunks = sharedSnapshots{}
+var (
+	_ fetch.Chunks      = sharedSnapshots{}
+	_ fold.MetadataSink = (*fetch.Sink)(nil)
+)
 
 // newSharedSnapshots returns the transfer state for a shard. The caller must call Close.
 func newSharedSnapshots(shard uint16, state *store.State, snapshots *store.Snapshots) sharedSnapshots {
@@ -86,7 +90,7 @@ func (s sharedSnapshots) Take(sink raft.SnapshotSink, manifest []byte) error {
 	if err != nil {
 		return err
 	}
-	adopter, ok := sink.(snapshot.Taker)
+	adopter, ok := sink.(*snapshot.Sink)
 	if !ok {
 		return fmt.Errorf("internal error: a downloaded snapshot cannot be stored in a destination of type %T", sink)
 	}

@@ -101,7 +101,7 @@ type Options struct {
 	// form a quorum without it. Nil means never.
 	Rests func() bool
 	// Skip reports whether the cluster has decided to skip an entry (PROTOCOL 22), which then goes to the
-	// machine's Skipper instead of Apply. The result must be the same on every replica. Nil means that nothing
+	// machine's Skipped instead of Apply. The result must be the same on every replica. Nil means that nothing
 	// is skipped.
 	Skip func(index uint64) bool
 	// Poison saves an entry that panicked when applied, so that an operator can inspect it, and returns its

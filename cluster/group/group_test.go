@@ -36,6 +36,9 @@ type testMachine struct {
 
 func (s *testMachine) Restored() { s.restored.Add(1) }
 
+func (*testMachine) Skipped(View, Batch, Entry) []Result { return nil }
+func (*testMachine) Publish()                            {}
+
 func (s *testMachine) Apply(view View, batch Batch, e Entry) []Result {
 	switch string(e.Data) {
 	case "panic":

@@ -16,10 +16,6 @@ type (
 	Entry = fold.Entry
 	// Result is the machine's verdict on one group of an entry.
 	Result = fold.Result
-	// Skipper is a Machine that is notified of skipped entries.
-	Skipper = fold.Skipper
-	// Restorer is a Machine that is notified when its state has been replaced by a snapshot.
-	Restorer = fold.Restorer
 )
 
 // Machine is a shard's replicated state machine.

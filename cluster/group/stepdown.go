@@ -7,9 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fetch"
 	"quorumta/cluster/group/journal"
 	"quorumta/cluster/group/patience"
+	"quorumta/cluster/wire"
 	"quorumta/internal/system/ctxtime"
 )
 
@@ -24,11 +24,7 @@ const (
 )
 
 // registerHandler serves the requests that other replicas send outside Raft.
-func (r *replica) registerHandler(stream raft.StreamLayer) {
-	layer, ok := stream.(fetch.Caller)
-	if !ok {
-		return
-	}
+func (r *replica) registerHandler(layer *wire.Layer) {
 	layer.Serve(func(ctx context.Context, from string, request []byte) ([]byte, error) {
 		if isSuccession(request) {
 			return r.handleSuccession(ctx, raft.ServerID(from), request)

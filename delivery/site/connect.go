@@ -37,6 +37,8 @@ type connector struct {
 	token string
 	// history is that of the attempt. The connector adds each session that it fails to set up.
 	history *failover.History
+	// probe limits the connect timeout to probeConnectTimeout.
+	probe bool
 }
 
 // Connect opens a session with the first host that accepts one. It tries groups in order, the hosts of a group
@@ -50,10 +52,16 @@ func (s *Site) Connect(ctx context.Context, policy *tlspolicy.Policy) (transport
 // Continue is like Connect for the attempt with history h, to which it adds every failure. If step is
 // OtherAddress, it uses only the addresses of step, and its failure should not count against the destination.
 func (s *Site) Continue(ctx context.Context, policy *tlspolicy.Policy, h *failover.History, step failover.Step) (transport.Conn, *Failure) {
+	return s.openSession(ctx, connector{policy: policy, history: h}, step)
+}
+
+// openSession adds the destination and its settings to c, and opens a session with it.
+func (s *Site) openSession(ctx context.Context, c connector, step failover.Step) (transport.Conn, *Failure) {
+	c.Site = s
 	s.mu.Lock()
-	c := connector{Site: s, target: s.target, policy: policy, history: h}
+	c.target = s.target
 	s.mu.Unlock()
-	if policy == nil {
+	if c.policy == nil {
 		c.policy = policyOf(c.target)
 	}
 	var ok bool
@@ -69,10 +77,10 @@ func (s *Site) Continue(ctx context.Context, policy *tlspolicy.Policy, h *failov
 	if err != nil {
 		return nil, localFailure(err.Error())
 	}
-	h.Addresses = reachable(c.target)
-	h.Patience = s.set.o.PlaintextAfter
+	c.history.Addresses = reachable(c.target)
+	c.history.Patience = s.set.o.PlaintextAfter
 	if step.Do != failover.OtherAddress {
-		step.Addresses = h.Addresses
+		step.Addresses = c.history.Addresses
 	}
 	hosts := c.candidates(step)
 	if len(hosts) == 0 {

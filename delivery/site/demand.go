@@ -7,14 +7,6 @@ import (
 	"quorumta/queue/permits"
 )
 
-// demandPermit is a Permit that divides its limit according to the mail that is waiting on each node.
-type demandPermit interface {
-	// SetDemand reports what is waiting on this node.
-	SetDemand(permits.Demand)
-	// Contended reports whether other nodes are waiting for a connection.
-	Contended() bool
-}
-
 // SharesLimits reports whether the destination has limits that other nodes or destinations may compete for.
 func (s *Site) SharesLimits() bool { return s.limiters.Load() != nil }
 
@@ -50,7 +42,7 @@ func (l limiters) setDemand(s *Site, d permits.Demand) {
 		} else {
 			a.demands[s] = d
 		}
-		if p, ok := a.grant.Load().permit.(demandPermit); ok {
+		if p := a.grant.Load().permit; p != nil {
 			total := d
 			n := 0
 			for other, demand := range a.demands {

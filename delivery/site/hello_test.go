@@ -17,6 +17,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/queue/event"
 )
 
@@ -164,7 +165,7 @@ func TestSmallHelloIsRememberedAndLoggedOnce(t *testing.T) {
 		limited, cancel := context.WithTimeout(t.Context(), 45*time.Second) // as in a next hop check
 		defer cancel()
 		trial := set.NewTrial(to)
-		conn, failure := trial.Connect(limited, nil)
+		conn, failure := trial.Connect(limited, nil, loginbudget.Purpose{})
 		if failure != nil || trial.Downgraded || f.takeHellos() != "Ls" {
 			t.Fatalf("the trial's failure is %+v, and Downgraded is %t", failure, trial.Downgraded)
 		}

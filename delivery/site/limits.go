@@ -29,6 +29,12 @@ type Permit interface {
 	Ended(active int, satisfied bool)
 	// Rates returns this node's share of the rate limits and the maximum number of nodes sharing them.
 	Rates() (share float64, nodes int)
+	// SetDemand reports what is waiting on this node.
+	SetDemand(permits.Demand)
+	// Contended reports whether other nodes are waiting for a connection.
+	Contended() bool
+	// CurrentGrant returns the grant without asking for a share.
+	CurrentGrant() (permits.Grant, time.Time)
 }
 
 // rules is an immutable snapshot of the operator's limits, the provider profiles and adaptive throttling.
@@ -455,7 +461,7 @@ func (s *Site) IdleTimeout(maximum time.Duration) time.Duration {
 		for _, a := range *l {
 			if t := a.grant.Load(); t.permit != nil && t.rule.Connections > 0 {
 				maximum = min(maximum, contendedIdleTimeout)
-				if p, ok := t.permit.(demandPermit); ok && p.Contended() {
+				if t.permit.Contended() {
 					return 0
 				}
 			}

@@ -12,6 +12,7 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/internal/security/tlspolicy"
+	"quorumta/queue/permits"
 )
 
 // permit is a Permit with a fixed number of connections and a fixed share of the rates.
@@ -29,6 +30,15 @@ func (p *permit) Connection(active, _ int) bool {
 	return true
 }
 func (p *permit) Keeps(active int) bool { return active <= p.connections }
+
+func (*permit) SetDemand(permits.Demand) {}
+func (*permit) Contended() bool          { return false }
+
+func (p *permit) CurrentGrant() (permits.Grant, time.Time) {
+	share, nodes := p.Rates()
+	return permits.Grant{Share: share, Nodes: nodes}, time.Time{}
+}
+
 func (p *permit) Ended(active int, satisfied bool) {
 	p.active, p.satisfied = active, p.satisfied || satisfied
 }

@@ -50,7 +50,7 @@ func (n *negotiation) sendCredentials(ctx context.Context, conn *smtpc.Conn, c s
 	login := loginbudget.Login{
 		User: c.User, Secrets: append([]string{c.Password, c.Token}, c.Mechanisms...), Host: hostPort(n.host), IP: n.host.Addr.String(),
 	}
-	failure := n.set.o.Logins.Try(ctx, login, func() *loginbudget.Failure {
+	failure := n.set.o.Logins.Try(ctx, login, n.set.o.LoginPurpose, func() *loginbudget.Failure {
 		err := conn.Auth(ctx, c, login.Host)
 		if err == nil {
 			return nil

@@ -3,6 +3,8 @@ package site
 import (
 	"context"
 	"time"
+
+	"quorumta/delivery/internal/failover"
 )
 
 // probeConnectTimeout is the connect timeout per address for probes.
@@ -18,7 +20,7 @@ func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
 		return false, nil
 	}
 	defer s.ReleaseSlot()
-	conn, failure := s.Connect(context.WithValue(ctx, probeKey{}, true), nil)
+	conn, failure := s.openSession(ctx, connector{history: &failover.History{Urgent: true}, probe: true}, failover.Step{})
 	if failure != nil {
 		if !failure.Demand {
 			s.RecordConnectionFailure(*failure)
@@ -28,9 +30,6 @@ func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
 	conn.Leave(ctx)
 	return true, nil
 }
-
-// probeKey is the context key that marks a probe.
-type probeKey struct{}
 
 // Resume clears the backoff and failure counts of all destinations whose lowercase key or host name is in
 // hosts, so that they are tried immediately.

@@ -33,7 +33,7 @@ func (c *connector) dial(ctx context.Context, h route.Host) (net.Conn, error) {
 	if egressSettings != nil {
 		limit = cmp.Or(egressSettings.Connect, limit)
 	}
-	if ctx.Value(probeKey{}) != nil {
+	if c.probe {
 		limit = min(limit, probeConnectTimeout)
 	}
 	if c.isHurried() {

@@ -40,6 +40,14 @@ type session struct {
 	onDelivery func()
 }
 
+var (
+	_ verifier       = (*session)(nil)
+	_ envelopeProber = (*session)(nil)
+	// The LMTP transport gets these methods from smtpc.Conn too.
+	_ verifier       = (*smtpc.Conn)(nil)
+	_ envelopeProber = (*smtpc.Conn)(nil)
+)
+
 // Send implements transport.Conn. Recipients beyond the server's limit on domains per session get a locally
 // generated 452 reply.
 func (s *session) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {

@@ -87,6 +87,8 @@ func (n *node) Others() (others []string) {
 	return others
 }
 
+func (n *node) Holders(uint16) []string { return n.Others() }
+
 func (n *node) Shards() []uint16 { return []uint16{1, 2, 3} }
 
 func (n *node) Term(shard uint16) (uint64, bool) {

@@ -55,6 +55,8 @@ type Options struct {
 	Tokens Tokens
 	// Logins limits failed logins. All sets of a process should share it. It defaults to a new budget.
 	Logins *loginbudget.Budget
+	// LoginPurpose says why the set logs in. It defaults to mail that is waiting.
+	LoginPurpose loginbudget.Purpose
 	// WarmUp limits the volume of IP addresses being warmed up. If nil, they are not limited.
 	WarmUp *warmup.Tracker
 	// Transcripts, if not nil, receives the dialogues that operators capture.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"quorumta/delivery/limit"
-	"quorumta/queue/permits"
 )
 
 // Status is one node's view of a destination.
@@ -46,18 +45,12 @@ type Usage struct {
 	None bool
 }
 
-// leasedPermit is a Permit whose grant can be read without asking for a share.
-type leasedPermit interface {
-	CurrentGrant() (permits.Grant, time.Time)
-}
-
 // currentShare is like rateShare, but does not ask for a share.
 func (t *limitGrant) currentShare() limit.NodeShare {
-	p, ok := t.permit.(leasedPermit)
-	if !ok {
+	if t.permit == nil {
 		return t.rateShare()
 	}
-	g, _ := p.CurrentGrant()
+	g, _ := t.permit.CurrentGrant()
 	return limit.NodeShare{Share: g.Share, Nodes: max(g.Nodes, 1)}
 }
 

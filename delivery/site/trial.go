@@ -9,6 +9,7 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/smtpc/sasl"
 	"quorumta/delivery/transport"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -52,7 +53,8 @@ func (s *Set) NewTrial(t route.Target) *Trial {
 
 // Connect is like Site.Connect. A session also ends the connection failures of the real destination, unless it has
 // needed a TLS downgrade, for which mail would wait.
-func (t *Trial) Connect(ctx context.Context, policy *tlspolicy.Policy) (transport.Conn, *Failure) {
+func (t *Trial) Connect(ctx context.Context, policy *tlspolicy.Policy, why loginbudget.Purpose) (transport.Conn, *Failure) {
+	t.set.o.LoginPurpose = why
 	conn, failure := t.Site.Connect(ctx, policy)
 	if failure == nil && !t.Downgraded {
 		t.set.parent.markReachable(t.key, t.LoggedIn)

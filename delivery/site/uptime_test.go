@@ -14,6 +14,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/queue/event"
 	"quorumta/queue/permits"
 )
@@ -112,7 +113,7 @@ func TestSuccessfulTrialEndsOnlyTheOutageThatItDisproves(t *testing.T) {
 			s := set.Site(failing)
 			s.SetBroken(name == "breaks off transactions")
 			s.RecordConnectionFailure(Failure{Kind: event.ErrorLost})
-			conn, failure := set.NewTrial(tried).Connect(t.Context(), nil)
+			conn, failure := set.NewTrial(tried).Connect(t.Context(), nil, loginbudget.Purpose{})
 			if failure != nil {
 				t.Fatal(failure)
 			}

@@ -12,6 +12,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/mail"
+	"quorumta/queue/permits"
 )
 
 func TestFairQueueAlternatesSenders(t *testing.T) {
@@ -268,8 +269,17 @@ func TestOverdueMailingLeavesLaneQuickly(t *testing.T) {
 // recordingPermit is a Permit that counts reports that no mail is waiting.
 type recordingPermit struct{ satisfied int }
 
-func (*recordingPermit) Connection(int, int) bool      { return false }
-func (*recordingPermit) Keeps(int) bool                { return true }
+func (*recordingPermit) Connection(int, int) bool { return false }
+func (*recordingPermit) Keeps(int) bool           { return true }
+
+func (*recordingPermit) SetDemand(permits.Demand) {}
+func (*recordingPermit) Contended() bool          { return false }
+
+func (p *recordingPermit) CurrentGrant() (permits.Grant, time.Time) {
+	share, nodes := p.Rates()
+	return permits.Grant{Share: share, Nodes: nodes}, time.Time{}
+}
+
 func (*recordingPermit) Rates() (share float64, n int) { return 1, 3 }
 func (a *recordingPermit) Ended(_ int, satisfied bool) {
 	if satisfied {

@@ -112,6 +112,8 @@ type (
 // nested list is a group with equal preference.
 type Hosts [][]string
 
+var _ strict.Grouped = (*Hosts)(nil)
+
 // SetGroups stores the decoded host groups. Package strict calls it.
 func (h *Hosts) SetGroups(groups [][]string) { *h = groups }
 

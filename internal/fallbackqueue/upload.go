@@ -40,10 +40,10 @@ type Upload struct {
 }
 
 // Begin starts a message, with the arguments of queue.Queue.BeginDeduplicated. It must end with Commit or Abort.
-func (q *Queue) Begin(ctx context.Context, f *queue.Fingerprint, prefix func(mail.MessageID) []byte) *Upload {
+func (q *Queue) Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, prefix func(mail.MessageID) []byte) *Upload {
 	clusterCtx, cancel := context.WithCancel(ctx)
 	u := &Upload{q: q, ctx: ctx, prefix: prefix, cancel: cancel, spool: q.spool.Create()}
-	u.cluster, u.clusterErr = q.o.Cluster.BeginDeduplicated(clusterCtx, f, prefix)
+	u.cluster, u.clusterErr = q.o.Cluster.BeginDeduplicated(clusterCtx, f, w, prefix)
 	return u
 }
 

@@ -31,6 +31,8 @@ type request[Q any] struct {
 	err error
 }
 
+var _ admin.JSONReader = (*request[struct{}])(nil)
+
 // ReadJSON implements admin.JSONReader. Time and memory are proportional to the size of the text. Package
 // fastjson behaves like encoding/json, but reads long strings several times as fast.
 func (r *request[Q]) ReadJSON(text []byte) {

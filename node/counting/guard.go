@@ -53,20 +53,6 @@ func (g *Guard) Check(ctx context.Context, logins []string, name, password strin
 	return account, err
 }
 
-// Holds implements smtp.Accounts.
-func (g *Guard) Holds(ctx context.Context, logins []string, login string, at time.Time) bool {
-	known, ok := g.Logins.(smtp.Accounts)
-	return !ok || known.Holds(ctx, logins, login, at)
-}
-
-// Names implements smtp.Accounts.
-func (g *Guard) Names(logins []string, login string, domains []string) []string {
-	if known, ok := g.Logins.(smtp.Accounts); ok {
-		return known.Names(logins, login, domains)
-	}
-	return nil
-}
-
 // Barred reports whether a failed-login limit blocks the client or the account. Failures by others do not
 // block an account at an address where it has logged in before.
 func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (bool, error) {

@@ -233,6 +233,12 @@ func (singleUserBackend) Check(_ context.Context, _ []string, name, password str
 
 func (singleUserBackend) Certified([]string, string) string { return "" }
 
+func (singleUserBackend) Holds(context.Context, []string, string, time.Time) bool { return true }
+
+func (singleUserBackend) Names([]string, string, []string) []string { return nil }
+
+func (singleUserBackend) LoginOrigin([]string, string) string { return "" }
+
 func (singleUserBackend) MaySend(context.Context, []string, string, mail.Address) (bool, error) {
 	return true, nil
 }
@@ -463,31 +469,5 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 				t.Errorf("%q%s: want another small message accepted, got %s", announce, do.do, out)
 			}
 		}
-	}
-}
-
-// accountBackend adds the smtp.Accounts methods to singleUserBackend.
-type accountBackend struct{ singleUserBackend }
-
-func (accountBackend) Holds(_ context.Context, _ []string, login string, _ time.Time) bool {
-	return login == "ann"
-}
-
-func (accountBackend) Names(_ []string, login string, domains []string) []string {
-	return []string{login, login + "@" + domains[0]}
-}
-
-// TestGuardedLoginsExposeAccounts checks that the rate-limiting wrapper forwards smtp.Accounts.
-func TestGuardedLoginsExposeAccounts(t *testing.T) {
-	var guarded smtp.Logins = NewGuard(accountBackend{}, nil, Shared{}, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
-	accounts, ok := guarded.(smtp.Accounts)
-	if !ok {
-		t.Fatal("NewGuard() does not implement smtp.Accounts")
-	}
-	if !accounts.Holds(t.Context(), nil, "ann", time.Time{}) || accounts.Holds(t.Context(), nil, "bob", time.Time{}) {
-		t.Error("Holds() is wrong, want true for ann and false for bob")
-	}
-	if names := accounts.Names(nil, "ann", []string{"corp.example"}); !slices.Equal(names, []string{"ann", "ann@corp.example"}) {
-		t.Errorf("Names(ann) = %q, want ann and ann@corp.example", names)
 	}
 }

@@ -156,6 +156,15 @@ func (anyPasswordLogins) Check(_ context.Context, _ []string, name, _ string) (s
 // Certified implements smtp.Logins.
 func (anyPasswordLogins) Certified([]string, string) string { return "" }
 
+// Holds implements smtp.Logins.
+func (anyPasswordLogins) Holds(context.Context, []string, string, time.Time) bool { return true }
+
+// Names implements smtp.Logins.
+func (anyPasswordLogins) Names([]string, string, []string) []string { return nil }
+
+// LoginOrigin implements smtp.Logins.
+func (anyPasswordLogins) LoginOrigin([]string, string) string { return "" }
+
 // MaySend implements smtp.Logins.
 func (a anyPasswordLogins) MaySend(ctx context.Context, logins []string, login string, address mail.Address) (bool, error) {
 	if a.real == nil {

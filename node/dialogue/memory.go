@@ -41,7 +41,7 @@ func (*store) MayEditHeader() error { return nil }
 const trialID mail.MessageID = "00000000000000000000"
 
 // Begin implements smtp.Store.
-func (s *store) Begin(_ context.Context, _ *queue.Fingerprint, _ func(mail.MessageID) []byte) (smtp.Upload, error) {
+func (s *store) Begin(_ context.Context, _ *queue.Fingerprint, _ queue.OutageWaiter, _ func(mail.MessageID) []byte) (smtp.Upload, error) {
 	return &upload{store: s}, nil
 }
 

@@ -13,32 +13,19 @@ import (
 
 // Cluster is the part of *cluster.Node that a Rollout uses.
 type Cluster interface {
-	items
-	members
-	leaders
-}
+	Map() control.Map
+	MapChanged() <-chan struct{}
+	Keep(ctx context.Context, x cluster.Item, content []byte, before uint64, retain int) error
+	Content(ctx context.Context, x cluster.Item) ([]byte, error)
 
-type (
-	// items stores versioned objects.
-	items interface {
-		Map() control.Map
-		MapChanged() <-chan struct{}
-		Keep(ctx context.Context, x cluster.Item, content []byte, before uint64, retain int) error
-		Content(ctx context.Context, x cluster.Item) ([]byte, error)
-	}
-	// members exchanges RPCs.
-	members interface {
-		Name() string
-		Nodes() []cluster.NodeStatus
-		Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
-		Handle(method string, h cluster.Handler)
-	}
-	// leaders reports the leadership of a group.
-	leaders interface {
-		Leader(shard cluster.ShardID) string
-		Term(shard cluster.ShardID) (term uint64, ok bool)
-	}
-)
+	Name() string
+	Nodes() []cluster.NodeStatus
+	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
+	Handle(method string, h cluster.Handler)
+
+	Leader(shard cluster.ShardID) string
+	Term(shard cluster.ShardID) (term uint64, ok bool)
+}
 
 // RPC methods. Their names and JSON must stay compatible with older versions, which may lack the last three.
 const (

@@ -134,12 +134,8 @@ type Attribution interface {
 	CausedRejection(ctx context.Context, r *rejectlog.Refusal) bool
 	CausedLoginFailure(ctx context.Context, backends []string, a login.Attempt) bool
 	CausedDeliveryFailure(ctx context.Context, id mail.MessageID, router, transport string) bool
-	Close()
-}
-
-// nextHopAttribution is an Attribution that can also compare next hops.
-type nextHopAttribution interface {
 	ChangedNextHop(ctx context.Context, id mail.MessageID, router string) bool
+	Close()
 }
 
 // suspect is a failure that the configuration on trial may have caused.
@@ -292,7 +288,7 @@ func (r *Rollout) Folded(records []state.Record) {
 						return false
 					}
 					m.addHost(&m.failedHosts, host)
-					if hops, ok := a.(nextHopAttribution); ok && hops.ChangedNextHop(ctx, id, router) {
+					if a.ChangedNextHop(ctx, id, router) {
 						m.addHost(&m.newHosts, host)
 					}
 					return true

@@ -40,6 +40,8 @@ type remoteTable struct {
 	forms []string
 }
 
+var _ policy.SkippingTable = (*remoteTable)(nil)
+
 // Find implements policy.Table.
 func (t remoteTable) Find(ctx context.Context, key string) (text string, found bool, err error) {
 	if t.forms == nil {
@@ -84,6 +86,8 @@ func (remoteTable) Waits() bool { return true }
 
 // localTable adapts a local table to policy.Table.
 type localTable struct{ table.Table }
+
+var _ policy.SkippingTable = (*localTable)(nil)
 
 // Find implements policy.Table.
 func (t localTable) Find(_ context.Context, key string) (string, bool, error) {

@@ -12,6 +12,9 @@ type Members interface {
 	// Call sends an RPC and waits for the response or the end of ctx. After an error other than ErrNoMethod,
 	// the method may still have run. It can be passed to Do as a Func.
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
+	// Holders returns the other members that may have a shard's data: its leader first, and unresponsive
+	// members last.
+	Holders(shard uint16) []string
 }
 
 // Leaders is this node's view of the shards and their leaders. It is safe for concurrent use and never blocks.

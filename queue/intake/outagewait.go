@@ -8,7 +8,9 @@ import (
 	"time"
 )
 
-// OutageWaiter is a client that prefers a late reply to a refusal while no shard accepts mail.
+// OutageWaiter is a client that prefers a late reply to a refusal while no shard accepts mail. Its uploads only spool
+// their content meanwhile, and Commit waits for a shard for up to SubmitWait. It never waits while a shard could have
+// accepted the message.
 type OutageWaiter interface {
 	// MayWait reports whether Wait would wait now. Its first call may take about two seconds.
 	MayWait() bool
@@ -17,20 +19,11 @@ type OutageWaiter interface {
 	Wait(deadline time.Time) bool
 }
 
-type outageWaiterKey struct{}
-
-// WithOutageWaiter returns a context whose uploads outlast an outage. They only spool their content meanwhile, and
-// Commit waits for a shard for up to SubmitWait. It never waits while a shard could have accepted the message.
-func WithOutageWaiter(ctx context.Context, w OutageWaiter) context.Context {
-	return context.WithValue(ctx, outageWaiterKey{}, w)
-}
-
-// waiterFor returns the waiter of ctx if it may wait for the outage that err reports, and otherwise nil.
-func waiterFor(ctx context.Context, err error) OutageWaiter {
+// waiterFor returns w if it may wait for the outage that err reports, and otherwise nil.
+func waiterFor(ctx context.Context, w OutageWaiter, err error) OutageWaiter {
 	if !errors.Is(err, ErrUnavailable) && !errors.Is(err, errTryOtherShard) {
 		return nil
 	}
-	w, _ := ctx.Value(outageWaiterKey{}).(OutageWaiter)
 	if w == nil || ctx.Err() != nil || !w.MayWait() {
 		return nil
 	}

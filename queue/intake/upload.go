@@ -57,6 +57,7 @@ type Upload struct {
 	err     error // what Write failed with, or errFinished
 
 	fingerprint *Fingerprint
+	waiter      OutageWaiter // may be nil
 	// waited is the time spent in nextShard.
 	waited time.Duration
 	// completedAt is when Commit began to look for a shard, or zero. outageWait is how long the client has waited since.
@@ -93,14 +94,15 @@ type placement struct {
 // Begin starts a message. prefix builds the header fields stored before the content, given the message's ID.
 // It is called again if the message moves to another shard.
 func (in *Intake) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	return in.BeginDeduplicated(ctx, nil, prefix)
+	return in.BeginDeduplicated(ctx, nil, nil, prefix)
 }
 
 // BeginDeduplicated is Begin with deduplication. The caller writes the content to f before Commit. If a transaction
-// produces several messages, only one may use the fingerprint.
-func (in *Intake) BeginDeduplicated(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
+// produces several messages, only one may use the fingerprint. Unless w is nil, the upload outlasts an outage for as
+// long as w waits.
+func (in *Intake) BeginDeduplicated(ctx context.Context, f *Fingerprint, w OutageWaiter, prefix func(mail.MessageID) []byte) (*Upload, error) {
 	shard, err := in.Ready(ctx)
-	unplaced := waiterFor(ctx, err) != nil
+	unplaced := waiterFor(ctx, w, err) != nil
 	if err != nil && !unplaced {
 		return nil, err
 	}
@@ -113,7 +115,7 @@ func (in *Intake) BeginDeduplicated(ctx context.Context, f *Fingerprint, prefix 
 	if owner, _ := in.ownerShard(f); owner != 0 {
 		shard = owner
 	}
-	u := &Upload{intake: in, prefix: prefix, avoid: map[uint16]bool{}, unresponsive: map[uint16]bool{}, startedAt: time.Now(), spool: in.spool.Create(), fingerprint: f}
+	u := &Upload{intake: in, prefix: prefix, avoid: map[uint16]bool{}, unresponsive: map[uint16]bool{}, startedAt: time.Now(), spool: in.spool.Create(), fingerprint: f, waiter: w}
 	u.ctx, u.cancel = context.WithCancel(ctx)
 	if unplaced {
 		u.unplace()
@@ -327,7 +329,7 @@ func (u *Upload) move(cause error) error {
 		overdue := time.Since(start)-u.waited > u.moveLimit()
 		var waiter OutageWaiter
 		if overdue || errors.Is(err, ErrUnavailable) {
-			waiter = waiterFor(u.ctx, err)
+			waiter = waiterFor(u.ctx, u.waiter, err)
 		}
 		switch {
 		case u.ctx.Err() != nil:
@@ -426,7 +428,7 @@ func (u *Upload) commit(s Submission) error {
 		search.unresponsive += u.waited
 		u.waited = 0
 		if !search.shouldContinue(err, elapsed) {
-			if w := waiterFor(u.ctx, err); w == nil || !u.awaitShard(w) {
+			if w := waiterFor(u.ctx, u.waiter, err); w == nil || !u.awaitShard(w) {
 				return u.finalError(err)
 			}
 		}

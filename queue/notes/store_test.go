@@ -39,6 +39,8 @@ func (a *fakeCluster) Leader(uint16) string { a.onCall("Leader"); return "n2" }
 
 func (a *fakeCluster) Others() []string { a.onCall("Others"); return []string{"n2"} }
 
+func (a *fakeCluster) Holders(uint16) []string { return a.Others() }
+
 func (a *fakeCluster) Call(context.Context, string, string, []byte) ([]byte, error) {
 	return json.Marshal(a.call())
 }

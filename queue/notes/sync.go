@@ -188,7 +188,7 @@ func (b *Store) fetch(ctx context.Context, shard uint16) {
 	start := b.o.Clock.Now()
 	first, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	for _, node := range call.Holders(b.o.Members, shard) {
+	for _, node := range b.o.Members.Holders(shard) {
 		if node != leader && b.o.Replicas.Here(shard) {
 			continue // it may be further behind than this node
 		}

@@ -14,7 +14,6 @@ import (
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/call"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -100,7 +99,7 @@ func (l *Leader) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
 // parts already returned were correct, and otherwise ErrLocalCopyDamaged.
 func (l *Leader) repairLastPart(a *event.Accepted, partSums []content.Sum) ([]byte, error) {
 	l.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
-	for _, node := range call.Holders(l.opt.Members, l.shard) {
+	for _, node := range l.opt.Members.Holders(l.shard) {
 		load := func(n uint32) ([]byte, error) { return l.fetchPart(node, partRef{a.ID, n}) }
 		sums, last, ok := content.Verify(a.Parts, a.Digest, load)
 		if !ok {
@@ -157,7 +156,7 @@ func (l *Leader) readPart(p partRef, valid func([]byte) bool) ([]byte, bool) {
 	if stored {
 		l.opt.Log.Error("message content is missing or corrupt on this node; fetching it from another replica", "id", p.ID, "part", p.N, "found", found)
 	}
-	for _, node := range call.Holders(l.opt.Members, l.shard) {
+	for _, node := range l.opt.Members.Holders(l.shard) {
 		if b, err := l.fetchPart(node, p); err == nil && valid(b) {
 			return b, true
 		}

@@ -108,6 +108,8 @@ func (v locked) Close() { v.s.mu.Unlock() }
 
 func (s *shard) Others() []string { return []string{"n2", "n3"} }
 
+func (s *shard) Holders(uint16) []string { return s.Others() }
+
 func (s *shard) Term(uint16) (uint64, bool) { return 1, true }
 
 // uncompared returns the nodes that n1 has yet to compare its clock with. If there are any, the clock is

@@ -65,6 +65,8 @@ func (s nodeView) Others() []string {
 	return slices.DeleteFunc(slices.Clone(s.town.names), func(n string) bool { return n == s.name })
 }
 
+func (s nodeView) Holders(uint16) []string { return s.Others() }
+
 func (s nodeView) isCut() bool {
 	s.town.mu.Lock()
 	defer s.town.mu.Unlock()

@@ -11,7 +11,6 @@ import (
 
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
-	"quorumta/queue/call"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
@@ -177,7 +176,7 @@ func queryReplica[Q, R any](ctx context.Context, qc *Client, shard uint16, metho
 	if err == nil || qc.hasReplica(shard) {
 		return r, err
 	}
-	for _, node := range call.Holders(qc.o.Members, shard) {
+	for _, node := range qc.o.Members.Holders(shard) {
 		r, err = queryNode[Q, R](ctx, qc, node, method, req)
 		if err == nil {
 			return r, nil

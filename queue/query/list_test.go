@@ -40,7 +40,9 @@ type shardedNode struct {
 	leads bool
 }
 
-func (shardedNode) Others() []string                           { return []string{"n1"} }
+func (shardedNode) Others() []string { return []string{"n1"} }
+
+func (m shardedNode) Holders(uint16) []string                  { return m.Others() }
 func (shardedNode) Shards() []uint16                           { return []uint16{1, 2, 3, 4} }
 func (shardedNode) Leader(uint16) string                       { return "n1" }
 func (shardedNode) Follow(uint16) *feed.Follower[state.Record] { return nil }

@@ -184,7 +184,7 @@ func queryLeader[Q, R any](ctx context.Context, qc *Client, shard uint16, method
 	if err == nil || qc.hasReplica(shard) {
 		return r, !current, err
 	}
-	for _, node := range call.Holders(qc.o.Members, shard) {
+	for _, node := range qc.o.Members.Holders(shard) {
 		if r, replicaErr := queryNode(ctx, qc, node, method+anyReplica, req); replicaErr == nil {
 			return r, true, nil
 		}

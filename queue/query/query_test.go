@@ -58,6 +58,8 @@ type replica struct {
 
 func (r replica) Others() []string { return r.others }
 
+func (r replica) Holders(uint16) []string { return r.Others() }
+
 func (r replica) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	return r.nodes.call(ctx, node, method, request)
 }

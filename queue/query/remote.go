@@ -10,7 +10,6 @@ import (
 
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
-	"quorumta/queue/call"
 	"quorumta/queue/state"
 )
 
@@ -219,7 +218,7 @@ type remote struct {
 // replica.
 func (qc *Client) openRemote(ctx context.Context, r readRequest) (source, error) {
 	err := errors.New("no other node is available to answer the query")
-	for _, node := range call.Holders(qc.o.Members, r.Shard) {
+	for _, node := range qc.o.Members.Holders(r.Shard) {
 		var t readerHandle
 		t, err = queryNode(ctx, qc, node, callRead, r)
 		if err == nil {

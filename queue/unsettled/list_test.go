@@ -42,6 +42,8 @@ type members struct {
 
 func (m members) Others() []string { return slices.Clone(m.names) }
 
+func (m members) Holders(uint16) []string { return m.Others() }
+
 func (m members) Alive(string) bool { return m.alive }
 
 func (m members) Call(ctx context.Context, node, method string, _ []byte) ([]byte, error) {

@@ -36,7 +36,7 @@ func (d *authBackend) login(_ context.Context, name, password string) (string, e
 	return "", nil
 }
 
-func (d *authBackend) NewSession(c *Conn) (gosmtp.Session, error) {
+func (d *authBackend) NewSession(c *Conn) (Session, error) {
 	return &authSession{recording{r: &d.recorder}, d, c}, nil
 }
 

@@ -15,11 +15,14 @@ import (
 // sink is a backend that discards messages.
 type sink struct{ buf []byte }
 
-func (s *sink) NewSession(*Conn) (gosmtp.Session, error) { return s, nil }
-func (s *sink) Reset()                                   {}
-func (s *sink) Logout() error                            { return nil }
-func (s *sink) Mail(string, *gosmtp.MailOptions) error   { return nil }
-func (s *sink) Rcpt(string, *gosmtp.RcptOptions) error   { return nil }
+func (s *sink) NewSession(*Conn) (Session, error)      { return s, nil }
+func (s *sink) Reset()                                 {}
+func (s *sink) Logout() error                          { return nil }
+func (s *sink) Mail(string, *gosmtp.MailOptions) error { return nil }
+func (s *sink) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
+
+func (*sink) IsOwnClient() bool    { return false }
+func (*sink) Unknown(string) error { return nil }
 func (s *sink) Data(r io.Reader) error {
 	for {
 		if _, err := r.Read(s.buf); err != nil {

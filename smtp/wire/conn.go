@@ -36,7 +36,7 @@ type Conn struct {
 	in   reader
 	out  replyWriter
 
-	session gosmtp.Session // nil before EHLO
+	session Session // nil before EHLO
 	hello   hello
 
 	// These fields hold the client's TLS and authentication state.

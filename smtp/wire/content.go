@@ -12,14 +12,11 @@ var errExcessData = errors.New("the client keeps sending data for a message that
 // ownClientExcess is how many more bytes of a rejected message are read from one of our own clients.
 const ownClientExcess = 1 << 30
 
-// classifiedSession is a session that knows whether its client is one of ours.
-type classifiedSession interface{ IsOwnClient() bool }
-
 // discardLimit returns how much of a rejected message is read. A client sees the reply only after it has sent the whole
 // message, so a scanner that is cut off reports a network error instead of the size limit.
 func (c *Conn) discardLimit() int64 {
 	limit := 2*c.o.MaxMessage + largeBuffer
-	if s, ok := c.session.(classifiedSession); ok && s.IsOwnClient() {
+	if c.session != nil && c.session.IsOwnClient() {
 		limit += ownClientExcess
 	}
 	return limit

@@ -54,7 +54,7 @@ type recorder struct {
 	refuse func(n int) error
 }
 
-func (r *recorder) NewSession(*Conn) (gosmtp.Session, error) { return &recording{r: r}, nil }
+func (r *recorder) NewSession(*Conn) (Session, error) { return &recording{r: r}, nil }
 
 func (r *recorder) all() []recordedMessage {
 	r.mu.Lock()
@@ -85,6 +85,9 @@ func (s *recording) Rcpt(to string, o *gosmtp.RcptOptions) error {
 	s.now.to = append(s.now.to, to)
 	return nil
 }
+
+func (*recording) IsOwnClient() bool    { return false }
+func (*recording) Unknown(string) error { return nil }
 
 func (s *recording) Data(r io.Reader) error {
 	if s.now.from == "lazy@example.org" {

@@ -15,7 +15,16 @@ import (
 type Backend interface {
 	// NewSession is called on the connection's goroutine for each EHLO and HELO, after the previous session's
 	// Logout. An error is sent as the reply.
-	NewSession(c *Conn) (gosmtp.Session, error)
+	NewSession(c *Conn) (Session, error)
+}
+
+// Session handles the commands of a connection after EHLO.
+type Session interface {
+	gosmtp.Session
+	// IsOwnClient reports whether the client is one of ours.
+	IsOwnClient() bool
+	// Unknown handles an unknown command. It returns an SMTPError to replace the default reply, or nil.
+	Unknown(command string) error
 }
 
 // Options configures connections, which share it. It must not be copied or modified. Sizes and counts must be

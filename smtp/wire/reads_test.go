@@ -6,7 +6,6 @@ import (
 	"testing"
 	"testing/iotest"
 
-	gosmtp "github.com/emersion/go-smtp"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -31,8 +30,8 @@ type wrappingRecorder struct {
 	wrap func(io.Reader) io.Reader
 }
 
-func (w wrappingRecorder) NewSession(*Conn) (gosmtp.Session, error) { return w, nil }
-func (w wrappingRecorder) Data(r io.Reader) error                   { return w.recording.Data(w.wrap(r)) }
+func (w wrappingRecorder) NewSession(*Conn) (Session, error) { return w, nil }
+func (w wrappingRecorder) Data(r io.Reader) error            { return w.recording.Data(w.wrap(r)) }
 
 func TestContentIsIndependentOfReads(t *testing.T) {
 	serve := func(input io.Reader, wrap func(io.Reader) io.Reader) (contents []string) {

@@ -71,4 +71,4 @@ func formatReply(code int, enhanced gosmtp.EnhancedCode, text string) string {
 }
 
 // Session returns the session of the last EHLO or HELO, or nil.
-func (c *Conn) Session() gosmtp.Session { return c.session }
+func (c *Conn) Session() Session { return c.session }

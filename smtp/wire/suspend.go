@@ -76,6 +76,8 @@ type socketWatcher struct {
 	events int16
 }
 
+var _ closeWatcher = (*socketWatcher)(nil)
+
 // onlyResets returns a watcher that ignores a FIN.
 func (w socketWatcher) onlyResets() socketWatcher { return socketWatcher{raw: w.raw} }
 

@@ -55,16 +55,10 @@ func (c *Conn) handle(cmd command) {
 	}
 }
 
-// UnknownCommandHandler is an optional interface of sessions that handle unknown commands.
-type UnknownCommandHandler interface {
-	// Unknown returns an SMTPError to replace the default reply, or nil.
-	Unknown(command string) error
-}
-
 // handleUnknown replies to an unknown command, after offering it to the session.
 func (c *Conn) handleUnknown(cmd command) {
-	if h, ok := c.session.(UnknownCommandHandler); ok {
-		if err := h.Unknown(strings.TrimSpace(cmd.verb + " " + cmd.arg)); err != nil {
+	if c.session != nil {
+		if err := c.session.Unknown(strings.TrimSpace(cmd.verb + " " + cmd.arg)); err != nil {
 			c.replyError(err)
 			return
 		}

@@ -37,10 +37,8 @@ const (
 // Caller is a stream layer that carries RPCs between replicas, outside Raft.
 type Caller interface {
 	Call(ctx context.Context, peer string, request []byte) ([]byte, error)
-	Serve(wire.Handler)
+	transport.Zones
 }
-
-var _ Caller = (*wire.Layer)(nil)
 
 // Snapshots is a shard's snapshot store.
 type Snapshots interface {
@@ -75,7 +73,7 @@ type Options struct {
 // Agent sends and receives snapshots for one open replica. It is safe for concurrent use.
 type Agent struct {
 	o        Options
-	layer    Caller          // nil if the stream layer has no RPCs
+	layer    Caller
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
 	fetching futures.Futures
@@ -95,12 +93,9 @@ type retention struct {
 
 // NewAgent returns an agent that sends its RPCs over stream. The caller must pass incoming requests to Handle,
 // and call Close.
-func NewAgent(o Options, stream raft.StreamLayer) *Agent {
-	a := &Agent{o: o, retained: map[raft.ServerID]retention{}}
+func NewAgent(o Options, stream Caller) *Agent {
+	a := &Agent{o: o, layer: stream, retained: map[raft.ServerID]retention{}}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
-	if layer, ok := stream.(Caller); ok {
-		a.layer = layer
-	}
 	return a
 }
 
@@ -113,12 +108,8 @@ func (a *Agent) Handle(from string, request []byte) ([]byte, error) {
 	return a.o.Fetcher.serve(request, back, a.startDownload)
 }
 
-// Call sends a request to another replica of the shard. It returns wire.ErrNoMethod if the stream layer has no
-// RPCs.
+// Call sends a request to another replica of the shard.
 func (a *Agent) Call(ctx context.Context, peer string, request []byte) ([]byte, error) {
-	if a.layer == nil {
-		return nil, wire.ErrNoMethod
-	}
 	return a.layer.Call(ctx, peer, request)
 }
 

@@ -21,16 +21,16 @@ func (f polledFollower) Call(context.Context, string, []byte) ([]byte, error) {
 	return json.Marshal(f.report())
 }
 
+func (polledFollower) Zone(string) string { return "" }
+
 // leaderOf returns an agent that leads for two hours, and whose followers respond with report.
 func leaderOf(report func() progress) *Agent {
 	start := time.Now()
-	a := NewAgent(Options{
+	return NewAgent(Options{
 		Leads:  func(uint64) bool { return time.Since(start) < 2*time.Hour },
 		Member: func(raft.ServerID) bool { return true },
 		Log:    slog.New(slog.DiscardHandler),
-	}, nil)
-	a.layer = polledFollower{report: report}
-	return a
+	}, polledFollower{report: report})
 }
 
 // Raft retries a failed transfer with its newest snapshot, so the log that a stalled follower retains stays bounded.

@@ -18,8 +18,8 @@ const maxChunkBytes = 16 << 20
 // zonesIfRemote returns the provider of compression if the peer is known to be in another zone, and nil
 // otherwise.
 func (a *Agent) zonesIfRemote(peer string) transport.Zones {
-	if z, ok := a.layer.(transport.Zones); ok && z.Zone(peer) != "" {
-		return z
+	if a.layer.Zone(peer) != "" {
+		return a.layer
 	}
 	return nil
 }

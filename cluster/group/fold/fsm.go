@@ -206,8 +206,8 @@ func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 // commit stores an update, and then lets the machine publish its effects.
 func (f *FSM) commit(u *store.Update, applied, term uint64, chain [32]byte) {
 	u.Commit(applied, term, chain)
-	if p, ok := f.o.Machine.(Publisher); ok {
-		p.Publish()
+	if f.o.Machine != nil {
+		f.o.Machine.Publish()
 	}
 }
 

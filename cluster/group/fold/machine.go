@@ -40,26 +40,13 @@ type Machine interface {
 	// Apply applies one entry. It is called from one goroutine, in log order, and must depend only on view and
 	// entry. A panic stops the shard, not the node.
 	Apply(view View, batch Batch, entry Entry) []Result
-}
-
-// Skipper is a Machine that is notified of entries that are skipped because they panic (PROTOCOL 22). Without
-// it, a skipped entry has no effect.
-type Skipper interface {
-	// Skipped is called in place of Apply for a skipped entry. It puts on hold whatever the entry affects, as
-	// far as that can be determined. The results go to the entry's proposer.
+	// Skipped is called in place of Apply for an entry that is skipped because it panics (PROTOCOL 22). It puts on
+	// hold whatever the entry affects, as far as that can be determined. The results go to the entry's proposer.
 	Skipped(view View, batch Batch, entry Entry) []Result
-}
-
-// Publisher is a Machine that announces the effects of entries outside the state. It must not do so in Apply,
-// because other goroutines cannot read the effects until their batch is stored.
-type Publisher interface {
-	// Publish is called from the goroutine that calls Apply, once all effects so far are visible in new views.
+	// Publish is called from the goroutine that calls Apply, once all effects so far are visible in new views. Only
+	// then may the machine tell other goroutines to read them.
 	Publish()
-}
-
-// Restorer is a Machine that is notified when a snapshot has replaced its state, so that it can invalidate its
-// caches.
-type Restorer interface {
-	// Restored is called while no entry is being applied.
+	// Restored is called when a snapshot has replaced the state, so that the machine can invalidate its caches. No
+	// entry is being applied meanwhile.
 	Restored()
 }

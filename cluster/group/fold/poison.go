@@ -24,17 +24,14 @@ func (f *FSM) savePoison(l *raft.Log, panicked any) error {
 	return e
 }
 
-// apply passes an entry to the machine, or to its Skipper if the cluster has decided to skip it.
+// apply passes an entry to the machine's Apply, or to its Skipped if the cluster has decided to skip it.
 func (f *FSM) apply(u *store.Update, e Entry) []Result {
 	if f.o.Skip == nil || !f.o.Skip(e.Index) {
 		return f.o.Machine.Apply(u, u, e)
 	}
 	f.log.Warn("skipping a log entry", "entry", e.Index, "bytes", len(e.Data))
 	f.o.Skipped()
-	if s, ok := f.o.Machine.(Skipper); ok {
-		return s.Skipped(u, u, e)
-	}
-	return nil
+	return f.o.Machine.Skipped(u, u, e)
 }
 
 // ClearFailure clears a failure, so that applying resumes from the stored state.

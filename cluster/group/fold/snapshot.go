@@ -39,8 +39,8 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 
 // Replaced notifies the machine that its state has been replaced. No entry may be applied during the call.
 func (f *FSM) Replaced() {
-	if m, ok := f.o.Machine.(Restorer); ok {
-		m.Restored()
+	if f.o.Machine != nil {
+		f.o.Machine.Restored()
 	}
 }
 

@@ -6,9 +6,9 @@ import (
 	"io"
 )
 
-// sink is a raft.SnapshotSink for use by one goroutine. It creates a marker, unless it gets data through Write
+// Sink is a raft.SnapshotSink for use by one goroutine. It creates a marker, unless it gets data through Write
 // or Take.
-type sink struct {
+type Sink struct {
 	snapshots *Store
 	metadata  *Metadata
 	data      *incoming // nil until the first Write
@@ -17,21 +17,11 @@ type sink struct {
 	closed    bool
 }
 
-// Taker is implemented by the sinks that Store.Create returns.
-type Taker interface {
-	// Take uses the download at Store.Incoming (see package transfer) as the snapshot's data, instead of calls
-	// to Write. The file must be complete, synced and of this shard. Take precedes Close, which can fail as it
-	// does for written data. Restore verifies the data as usual.
-	Take(h Header, size int64) error
-}
-
-var _ Taker = (*sink)(nil)
-
 // ID implements raft.SnapshotSink.
-func (s *sink) ID() string { return s.metadata.ID() }
+func (s *Sink) ID() string { return s.metadata.ID() }
 
 // Write implements raft.SnapshotSink. It fails as soon as the stream turns out to be invalid.
-func (s *sink) Write(b []byte) (int, error) {
+func (s *Sink) Write(b []byte) (int, error) {
 	if s.closed {
 		return 0, errors.New("internal error: cannot write to a snapshot that has already been closed")
 	}
@@ -51,8 +41,10 @@ func (s *sink) Write(b []byte) (int, error) {
 	return s.data.Write(b)
 }
 
-// Take implements Taker.
-func (s *sink) Take(h Header, size int64) error {
+// Take uses the download at Store.Incoming (see package transfer) as the snapshot's data, instead of calls
+// to Write. The file must be complete, synced and of this shard. Take precedes Close, which can fail as it
+// does for written data. Restore verifies the data as usual.
+func (s *Sink) Take(h Header, size int64) error {
 	if s.closed || s.data != nil || size <= 0 {
 		return errors.New("internal error: cannot install the downloaded snapshot: it is empty, or its destination is closed or in use")
 	}
@@ -65,13 +57,13 @@ func (s *sink) Take(h Header, size int64) error {
 }
 
 // verify checks the stream as it arrives and stores its header.
-func (s *sink) verify(r io.Reader) (err error) {
+func (s *Sink) verify(r io.Reader) (err error) {
 	s.header, err = s.snapshots.o.Verify(r)
 	return err
 }
 
 // Close implements raft.SnapshotSink. It makes the snapshot durable or, on failure, discards it.
-func (s *sink) Close() error {
+func (s *Sink) Close() error {
 	if s.closed {
 		return nil
 	}
@@ -87,7 +79,7 @@ func (s *sink) Close() error {
 }
 
 // closeMarker checks that the state is durable up to the marker's index, and stores the marker.
-func (s *sink) closeMarker() error {
+func (s *Sink) closeMarker() error {
 	state := s.snapshots.o.State
 	if durable := state.Durable(); state.Restoring() || durable < s.metadata.Index {
 		return fmt.Errorf("shard %d: cannot take a snapshot at log entry %d: the data has been written to disk only up to entry %d", s.snapshots.o.Shard, s.metadata.Index, durable)
@@ -97,7 +89,7 @@ func (s *sink) closeMarker() error {
 }
 
 // closeReceived checks the received data, makes it durable, and updates the label.
-func (s *sink) closeReceived() error {
+func (s *Sink) closeReceived() error {
 	size := s.fetched
 	if s.data != nil {
 		var err error
@@ -124,7 +116,7 @@ func (s *sink) closeReceived() error {
 }
 
 // Cancel implements raft.SnapshotSink. It deletes any data written.
-func (s *sink) Cancel() error {
+func (s *Sink) Cancel() error {
 	if s.closed {
 		return nil
 	}

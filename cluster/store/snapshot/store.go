@@ -128,7 +128,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &sink{snapshots: s, metadata: &Metadata{
+	return &Sink{snapshots: s, metadata: &Metadata{
 		Seq:         s.dir.Next(),
 		Kind:        Marker,
 		Version:     version,

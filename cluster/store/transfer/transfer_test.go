@@ -347,7 +347,7 @@ func install(n *store.Snapshots, m *transfer.Manifest) error {
 	if err != nil {
 		return err
 	}
-	adopter, ok := k.(snapshot.Taker)
+	adopter, ok := k.(*snapshot.Sink)
 	if !ok {
 		return errors.New("the sink takes nothing")
 	}

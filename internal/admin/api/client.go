@@ -194,6 +194,8 @@ func (c *Client) Events(ctx context.Context, q EventsRequest, f func(*Event) err
 // otherwise be compiled once per type.
 type rawResponse []byte
 
+var _ JSONReader = (*rawResponse)(nil)
+
 // ReadJSON implements JSONReader.
 func (r *rawResponse) ReadJSON(text []byte) { *r = bytes.Clone(text) }
 

@@ -31,6 +31,8 @@ type Selection struct {
 	If string `json:"if,omitempty"`
 }
 
+var _ selector = (*Selection)(nil)
+
 // Matching restricts an action on one message to the recipients that a search query is about. Periods in the query are
 // ignored.
 type Matching struct {

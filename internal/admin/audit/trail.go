@@ -31,26 +31,19 @@ const (
 
 // Queue is the part of *queue.Queue that a Trail uses, where its methods are documented.
 type Queue interface {
-	numberedLog
-	sharedEntries
-	Time() time.Time
-	ClockTrusted() bool
-}
-
-// numberedLog stores the records.
-type numberedLog interface {
 	AppendAudit(ctx context.Context, records []event.AuditRecord, drop event.AuditRange) error
 	ReadAudit(ctx context.Context, query state.AuditQuery) (state.AuditPage, error)
 	ViewAudit(f func(r state.Reader, leads bool)) error
 	AuditEpoch() uint32
-}
 
-// sharedEntries stores them until AuditLogEnabled is true.
-type sharedEntries interface {
+	// Shared entries store the records until AuditLogEnabled is true.
 	AuditLogEnabled() bool
 	Note(ctx context.Context, key, value string, until time.Time) error
 	Unnote(ctx context.Context, key, by, reason string) error
 	EachNote(prefix string, f func(key, value string, until time.Time))
+
+	Time() time.Time
+	ClockTrusted() bool
 }
 
 // Options configures a Trail.

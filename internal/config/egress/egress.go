@@ -13,6 +13,7 @@ import (
 
 	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
+	"quorumta/internal/config/strict"
 	"quorumta/internal/config/value"
 	"quorumta/internal/system/hostpattern"
 	"quorumta/internal/system/textfile"
@@ -40,6 +41,8 @@ type SMTP struct {
 // Logins lists relay credentials. The first entry whose hosts and condition match is used. A single entry may be
 // written without the list.
 type Logins []Login
+
+var _ strict.SingleEntryList = (*Logins)(nil)
 
 // AllowSingleEntry tells package strict that a single entry may be written without the list.
 func (Logins) AllowSingleEntry() {}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/config/strict"
 	"quorumta/internal/config/value"
 )
 
@@ -18,6 +19,8 @@ type Nets struct {
 	Include []string `yaml:"include" preview:"evaluated" doc:"Combines other entries of nets instead of listing networks. The first one that contains an address decides, and excludes it if its name is preceded by an exclamation mark"`
 }
 
+var _ strict.Shorthand = (*Nets)(nil)
+
 // Shorthand returns the list field, which package strict fills if the YAML has a list instead of a mapping.
 func (n *Nets) Shorthand() any { return &n.List }
 
@@ -26,6 +29,8 @@ type Names struct {
 	List []string
 	File string `yaml:"file" path:"file table" preview:"evaluated" doc:"Reads the entries from a file instead of an inline list, one per line. See [Tables](tables.md)"`
 }
+
+var _ strict.Shorthand = (*Names)(nil)
 
 // Shorthand returns the list field, which package strict fills if the YAML has a list instead of a mapping.
 func (n *Names) Shorthand() any { return &n.List }

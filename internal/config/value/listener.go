@@ -48,6 +48,8 @@ type ListenerTLS struct {
 	Ciphers []string `yaml:"ciphers" type:"list of names" unset:"all secure suites" show:"shown" doc:"Cipher suites accepted for TLS 1.2 and earlier, by IANA name. See [Legacy clients](security.md#legacy-clients)" api.doc:"TLS 1.2 cipher suites that the API accepts, by IANA name"`
 }
 
+var _ strict.Shorthand = (*ListenerTLS)(nil)
+
 // Shorthand returns the field that package strict fills if the section is abbreviated to its mode.
 func (t *ListenerTLS) Shorthand() any { return &t.Mode }
 

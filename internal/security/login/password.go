@@ -21,6 +21,8 @@ type Passwords struct {
 	decoy atomic.Pointer[hash.Stored]
 }
 
+var _ fingerprinter = (*Passwords)(nil)
+
 // PasswordsOptions configures a Passwords backend. All fields are required.
 type PasswordsOptions struct {
 	// Name distinguishes backends that share a Cache cache.

@@ -73,7 +73,7 @@ func (a *account) awaitTurn(ctx context.Context) (end func()) {
 
 // admit returns the failure that forbids a login, or nil. retry is set if the login is charged to the budget.
 // peerTried is when another node has last retried the user without success.
-func (a *account) admit(l Login, why purpose, peerTried, now time.Time) (earlier *Failure, retry bool) {
+func (a *account) admit(l Login, why Purpose, peerTried, now time.Time) (earlier *Failure, retry bool) {
 	requested := why.requested.After(a.failed)
 	if o, ok := a.outages[server{l.Host, l.IP}]; ok && !requested && now.Sub(o.last) < o.pause(why) {
 		return o.Failure, false
@@ -107,7 +107,7 @@ func (a *account) admit(l Login, why purpose, peerTried, now time.Time) (earlier
 }
 
 // pause returns how long after the last try a rejected password may be sent to a host.
-func (a *account) pause(host string, why purpose) time.Duration {
+func (a *account) pause(host string, why Purpose) time.Duration {
 	pause := mailPause
 	switch {
 	case why.check:
@@ -127,7 +127,7 @@ func (a *account) pause(host string, why purpose) time.Duration {
 }
 
 // pause returns how long the next login waits. For mail, it doubles up to firstPause.
-func (o outage) pause(why purpose) time.Duration {
+func (o outage) pause(why Purpose) time.Duration {
 	if why.check {
 		return mailPause
 	}

@@ -40,24 +40,18 @@ type Failure struct {
 	Host string
 }
 
-// purpose says why logins are made. The zero value stands for mail that is waiting.
-type purpose struct {
+// Purpose says why logins are made. The zero value stands for mail that is waiting.
+type Purpose struct {
 	check     bool
 	requested time.Time
 }
 
-// purposeKey is the context key of a purpose.
-type purposeKey struct{}
+// ForCheck returns the purpose of logins that no mail is waiting for, which are repeated less often.
+func ForCheck() Purpose { return Purpose{check: true} }
 
-// ForCheck returns a context for logins that no mail is waiting for, which are repeated less often.
-func ForCheck(ctx context.Context) context.Context {
-	return context.WithValue(ctx, purposeKey{}, purpose{check: true})
-}
-
-// ForOperator returns a context for a command of an operator, which may add one failure per set of credentials.
-func ForOperator(ctx context.Context) context.Context {
-	return context.WithValue(ctx, purposeKey{}, purpose{check: true, requested: time.Now()})
-}
+// ForOperator returns the purpose of a command that an operator gives now, which may add one failure per set of
+// credentials.
+func ForOperator() Purpose { return Purpose{check: true, requested: time.Now()} }
 
 // Budget holds the failed logins of a process. It is safe for concurrent use.
 type Budget struct {
@@ -86,8 +80,7 @@ func New() *Budget {
 
 // Try calls send and returns its result, which is nil for a success. If the budget is spent, it returns an earlier
 // failure of the same credentials instead.
-func (b *Budget) Try(ctx context.Context, l Login, send func() *Failure) *Failure {
-	why, _ := ctx.Value(purposeKey{}).(purpose)
+func (b *Budget) Try(ctx context.Context, l Login, why Purpose, send func() *Failure) *Failure {
 	a := b.accountOf(l)
 	endTurn := a.awaitTurn(ctx)
 	defer endTurn()

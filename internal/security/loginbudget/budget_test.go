@@ -42,7 +42,7 @@ func inCluster(t *testing.T, test func(*testing.T, *testCluster)) {
 
 // logIn opens five connections at once from each node in turn. Each tries the hosts in order. It returns the number
 // of nodes that have logged in.
-func (c *testCluster) logIn(ctx context.Context, password string, hosts int) (nodes int) {
+func (c *testCluster) logIn(ctx context.Context, why Purpose, password string, hosts int) (nodes int) {
 	for _, b := range c.nodes {
 		var accepted atomic.Bool
 		var connections sync.WaitGroup
@@ -50,7 +50,7 @@ func (c *testCluster) logIn(ctx context.Context, password string, hosts int) (no
 			connections.Go(func() {
 				for i := 0; i < hosts && !accepted.Load(); i++ {
 					l := Login{User: "relay", Secrets: []string{password}, Host: fmt.Sprint("h", i)}
-					if b.Try(ctx, l, func() *Failure { return c.authenticate(l) }) == nil {
+					if b.Try(ctx, l, why, func() *Failure { return c.authenticate(l) }) == nil {
 						accepted.Store(true)
 					}
 				}
@@ -74,17 +74,17 @@ func (c *testCluster) authenticate(l Login) *Failure {
 }
 
 // keepTrying logs in with the old password every five seconds, and returns the last result of logIn.
-func (c *testCluster) keepTrying(ctx context.Context, hosts int, period time.Duration) (nodes int) {
+func (c *testCluster) keepTrying(ctx context.Context, why Purpose, hosts int, period time.Duration) (nodes int) {
 	for end := time.Now().Add(period); time.Now().Before(end); time.Sleep(5 * time.Second) {
-		nodes = c.logIn(ctx, "old", hosts)
+		nodes = c.logIn(ctx, why, "old", hosts)
 	}
 	return nodes
 }
 
 func TestFailedLoginsOfACluster(t *testing.T) {
-	mail := context.Background()
+	var mail Purpose
 	for _, x := range []struct {
-		ctx    context.Context
+		why    Purpose
 		hosts  int
 		period time.Duration
 		want   int64
@@ -95,16 +95,16 @@ func TestFailedLoginsOfACluster(t *testing.T) {
 		{mail, 1, time.Hour, 8},
 		{mail, 2, 12 * time.Minute, 6},
 		{mail, 5, 12 * time.Minute, 6},
-		{ForCheck(mail), 5, 55 * time.Minute, 3},
-		{ForCheck(mail), 1, 150 * time.Minute, 5},
-		{ForCheck(mail), 5, 150 * time.Minute, 5},
+		{ForCheck(), 5, 55 * time.Minute, 3},
+		{ForCheck(), 1, 150 * time.Minute, 5},
+		{ForCheck(), 5, 150 * time.Minute, 5},
 	} {
 		inCluster(t, func(t *testing.T, c *testCluster) {
-			c.keepTrying(x.ctx, x.hosts, x.period)
+			c.keepTrying(t.Context(), x.why, x.hosts, x.period)
 			if got := c.failures.Load(); got != x.want {
 				t.Errorf("%d hosts have seen %d failures in %s, want %d", x.hosts, got, x.period, x.want)
 			}
-			if c.logIn(x.ctx, "new", x.hosts) != 3 {
+			if c.logIn(t.Context(), x.why, "new", x.hosts) != 3 {
 				t.Error("the new password was not tried at once")
 			}
 		})
@@ -113,17 +113,17 @@ func TestFailedLoginsOfACluster(t *testing.T) {
 
 func TestAllNodesNoticeARepairAtTheServer(t *testing.T) {
 	for name, notice := range map[string]func(context.Context, *testCluster){
-		"mail":          func(ctx context.Context, c *testCluster) { c.keepTrying(ctx, 1, mailPause) },
-		"test delivery": func(ctx context.Context, c *testCluster) { c.logIn(ForOperator(ctx), "old", 1) },
+		"mail":          func(ctx context.Context, c *testCluster) { c.keepTrying(ctx, Purpose{}, 1, mailPause) },
+		"test delivery": func(ctx context.Context, c *testCluster) { c.logIn(ctx, ForOperator(), "old", 1) },
 		"queue retry": func(_ context.Context, c *testCluster) {
 			c.nodes[0].Resume(func(host string) bool { return host == "h0" })
 		},
 	} {
 		inCluster(t, func(t *testing.T, c *testCluster) {
-			c.keepTrying(t.Context(), 1, 2*time.Minute)
+			c.keepTrying(t.Context(), Purpose{}, 1, 2*time.Minute)
 			c.accepts = func(_, _ string) bool { return true }
 			notice(t.Context(), c)
-			if got := c.logIn(t.Context(), "old", 1); got != 3 {
+			if got := c.logIn(t.Context(), Purpose{}, "old", 1); got != 3 {
 				t.Errorf("after %s, %d nodes log in", name, got)
 			}
 		})
@@ -134,7 +134,7 @@ func TestMailFailsOverFromAHostThatRejectsThePassword(t *testing.T) {
 	for working, within := range []time.Duration{time.Second, time.Second, 2 * mailPause} {
 		inCluster(t, func(t *testing.T, c *testCluster) {
 			c.accepts = func(host, _ string) bool { return host == fmt.Sprint("h", working) }
-			if got := c.keepTrying(t.Context(), 3, within); got != 3 {
+			if got := c.keepTrying(t.Context(), Purpose{}, 3, within); got != 3 {
 				t.Errorf("%d nodes log in at host %d", got, working)
 			}
 		})
@@ -144,9 +144,9 @@ func TestMailFailsOverFromAHostThatRejectsThePassword(t *testing.T) {
 func TestTemporaryFailuresDelayMailByAtMostAMinute(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *testCluster) {
 		c.temporary = true
-		c.keepTrying(t.Context(), 1, 30*time.Minute)
+		c.keepTrying(t.Context(), Purpose{}, 1, 30*time.Minute)
 		c.accepts = func(_, _ string) bool { return true }
-		if got := c.keepTrying(t.Context(), 1, 70*time.Second); got != 3 || c.failures.Load() > 3*40 {
+		if got := c.keepTrying(t.Context(), Purpose{}, 1, 70*time.Second); got != 3 || c.failures.Load() > 3*40 {
 			t.Errorf("%d nodes log in after %d failures", got, c.failures.Load())
 		}
 	})

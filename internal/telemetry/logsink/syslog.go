@@ -46,6 +46,8 @@ type syslog struct {
 	answer   atomic.Pointer[dnsAnswer]
 }
 
+var _ Follower = (*syslog)(nil)
+
 // newSyslog returns a sink that connects at its first write.
 func newSyslog(o Options, network, address string) *syslog {
 	return &syslog{

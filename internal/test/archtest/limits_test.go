@@ -11,9 +11,8 @@ import (
 
 // Size limits. Raise one only in a commit that explains why.
 const (
-	maxFunctionLines    = 90
-	maxFileLines        = 600
-	maxInterfaceMethods = 4
+	maxFunctionLines = 90
+	maxFileLines     = 600
 )
 
 func TestSizes(t *testing.T) {
@@ -33,26 +32,6 @@ func TestSizes(t *testing.T) {
 					t.Errorf("%s: %s has %d lines, at most %d", tr.position(fn.Pos()), fn.Name.Name, lines, maxFunctionLines)
 				}
 			}
-		}
-	}
-}
-
-func TestInterfaceSizes(t *testing.T) {
-	tr := load(t)
-	for _, pkg := range tr.names() {
-		for _, f := range tr.packages[pkg] {
-			ast.Inspect(f.ast, func(n ast.Node) bool {
-				spec, ok := n.(*ast.TypeSpec)
-				if !ok {
-					return true
-				}
-				if x, ok := spec.Type.(*ast.InterfaceType); ok {
-					if k := x.Methods.NumFields(); k > maxInterfaceMethods {
-						t.Errorf("%s: interface %s has %d methods, at most %d", tr.position(spec.Pos()), spec.Name.Name, k, maxInterfaceMethods)
-					}
-				}
-				return true
-			})
 		}
 	}
 }

@@ -79,11 +79,14 @@ func serveSMTP(input io.Reader, output io.Writer) {
 // acceptAll is an SMTP backend and session that accepts and discards all mail.
 type acceptAll struct{}
 
-func (acceptAll) NewSession(*wire.Conn) (gosmtp.Session, error) { return acceptAll{}, nil }
-func (acceptAll) Mail(string, *gosmtp.MailOptions) error        { return nil }
-func (acceptAll) Rcpt(string, *gosmtp.RcptOptions) error        { return nil }
-func (acceptAll) Reset()                                        {}
-func (acceptAll) Logout() error                                 { return nil }
+func (acceptAll) NewSession(*wire.Conn) (wire.Session, error) { return acceptAll{}, nil }
+func (acceptAll) Mail(string, *gosmtp.MailOptions) error      { return nil }
+func (acceptAll) Rcpt(string, *gosmtp.RcptOptions) error      { return nil }
+
+func (acceptAll) IsOwnClient() bool    { return false }
+func (acceptAll) Unknown(string) error { return nil }
+func (acceptAll) Reset()               {}
+func (acceptAll) Logout() error        { return nil }
 
 // Data reads and discards the message.
 func (acceptAll) Data(r io.Reader) error {

@@ -34,6 +34,8 @@ func (f *keyFile) Ring() *encryption.Ring { return f.ring.Load() }
 // Configured implements cluster.KeySource.
 func (f *keyFile) Configured() bool { return f.Ring() != nil }
 
+func (*keyFile) MemoryOnly() []encryption.KeyID { return nil }
+
 // Err implements cluster.KeySource.
 func (f *keyFile) Err() error { return nil }
 

@@ -231,7 +231,7 @@ func submit(q *queue.Queue, l *testMessage) (mail.MessageID, error) {
 	if l.again {
 		fingerprint = queue.RetryFingerprint(l.id, nil) // unlike equal content, a token also identifies a message that has failed
 	}
-	u, err := q.BeginDeduplicated(context.Background(), fingerprint, func(id mail.MessageID) []byte {
+	u, err := q.BeginDeduplicated(context.Background(), fingerprint, nil, func(id mail.MessageID) []byte {
 		return []byte("Received: with SIM id " + string(id) + "\r\n")
 	})
 	if err != nil {

@@ -164,8 +164,11 @@ func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) erro
 // noMembers implements query.Options.Members for a cluster without other nodes.
 type noMembers struct{}
 
-func (noMembers) Others() []string  { return nil }
-func (noMembers) Alive(string) bool { return false }
+func (noMembers) Others() []string { return nil }
+
+// Holders implements call.Members.
+func (m noMembers) Holders(uint16) []string { return m.Others() }
+func (noMembers) Alive(string) bool         { return false }
 func (noMembers) Call(context.Context, string, string, []byte) ([]byte, error) {
 	return nil, errors.New("this operation needs a running cluster and is not available for a backup file")
 }

@@ -48,14 +48,14 @@ type Sender struct {
 
 // Send delivers a message to a recipient, or to all members if it is an alias. It returns the number of
 // addresses that have accepted the message, and the errors of the others.
-func (s *Sender) Send(ctx context.Context, from, to mail.Address, content []byte) (accepted int, err error) {
+func (s *Sender) Send(ctx context.Context, from, to mail.Address, content []byte, why loginbudget.Purpose) (accepted int, err error) {
 	facts := &policy.Facts{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Size: int64(len(content)), Recipients: 1}
 	facts.Header = func() (map[string]string, error) { return header.ValuesByName(content), nil }
 	err = errors.Join(s.rewriteAddress(facts, &facts.Sender, rewrite.EnvelopeFrom), s.rewriteAddress(facts, &facts.Rcpt, rewrite.EnvelopeTo))
 	if err != nil {
 		return 0, err
 	}
-	options := s.siteOptions()
+	options := s.siteOptions(why)
 	options.ConnectTimeout = connectTimeout
 	sites := site.New(options)
 	sites.SetTransports(s.Transports)
@@ -86,8 +86,9 @@ func (s *Sender) Send(ctx context.Context, from, to mail.Address, content []byte
 }
 
 // siteOptions returns the options for the connections of one message.
-func (s *Sender) siteOptions() site.Options {
+func (s *Sender) siteOptions(why loginbudget.Purpose) site.Options {
 	options := s.Sites
+	options.LoginPurpose = why
 	if s.Logins != nil {
 		options.Logins = s.Logins()
 	}

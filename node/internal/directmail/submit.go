@@ -13,12 +13,13 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
 	"quorumta/internal/config"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/mail"
 )
 
 // Submit sends a message unchanged over nc, a new connection to the host of a mail channel. It uses no router.
-func (s *Sender) Submit(ctx context.Context, nc net.Conn, channel config.AlertMail, from, to mail.Address, content []byte) error {
-	options := s.siteOptions()
+func (s *Sender) Submit(ctx context.Context, nc net.Conn, channel config.AlertMail, from, to mail.Address, content []byte, why loginbudget.Purpose) error {
+	options := s.siteOptions(why)
 	options.Dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return nc, nil }
 	conn, failure := site.New(options).Site(targetOf(channel, nc.RemoteAddr())).Connect(ctx, nil)
 	if failure != nil {

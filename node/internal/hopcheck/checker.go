@@ -154,12 +154,12 @@ func (c *Checker) testHere(ctx context.Context, q api.DeliveryTestRequest) (api.
 	default:
 		return api.NodeTest{}, errors.New("too many delivery tests are running on this node; try again in a minute")
 	}
-	r := run{Checker: c, Settings: c.settings.Load(), requested: true}
+	r := run{Checker: c, Settings: c.settings.Load(), requested: true, purpose: loginbudget.ForOperator()}
 	m, err := r.newMessage(q)
 	if err != nil {
 		return api.NodeTest{}, err
 	}
-	hops, complete := r.testMessage(loginbudget.ForOperator(ctx), m)
+	hops, complete := r.testMessage(ctx, m)
 	out := api.NodeTest{Hops: []api.HopTest{}}
 	if !complete {
 		out.Result = api.TestUnknown

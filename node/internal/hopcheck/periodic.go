@@ -38,10 +38,10 @@ func (c *Checker) Run(ctx context.Context) error {
 
 // checkDue is a task that runs one round.
 func (c *Checker) checkDue(ctx context.Context) (again time.Duration) {
-	r := run{Checker: c, Settings: c.settings.Load()}
+	r := run{Checker: c, Settings: c.settings.Load(), purpose: loginbudget.ForCheck()}
 	reloaded := r.Settings != c.checked.Load()
 	recheck := c.recheck.Swap(false)
-	r.runRound(loginbudget.ForCheck(ctx), func(key string, next time.Time) bool {
+	r.runRound(ctx, func(key string, next time.Time) bool {
 		return reloaded || !time.Now().Before(next) || (recheck && len(c.failuresOf(key)) > 0)
 	})
 	c.checked.Store(r.Settings)

@@ -16,6 +16,7 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue/state"
@@ -40,6 +41,7 @@ type run struct {
 	*Settings
 	// requested is set if an operator has asked for the test.
 	requested bool
+	purpose   loginbudget.Purpose
 }
 
 // testMessage routes m and tries all of its next hops concurrently. It reports whether it has covered them all.

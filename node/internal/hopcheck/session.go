@@ -37,7 +37,7 @@ func (r *run) tryHop(ctx context.Context, h *hop) {
 	ctx, cancel := context.WithTimeoutCause(ctx, sessionTimeout, errNoResponse)
 	defer cancel()
 	trial := r.o.Sites.NewTrial(*h.target)
-	conn, failure := trial.Connect(ctx, nil)
+	conn, failure := trial.Connect(ctx, nil, r.purpose)
 	if failure != nil {
 		h.addSetupFailure(trial, failure)
 		return

@@ -29,7 +29,7 @@ type mailer struct {
 // send delivers m to the configured host, or else as the routers say.
 func (s mailer) send(ctx context.Context, m *notification) error {
 	if s.settings.Host == "" {
-		accepted, err := s.env.Route(ctx, s.from, s.to, s.compose(m))
+		accepted, err := s.env.Route(ctx, s.from, s.to, s.compose(m), m.purpose)
 		if err != nil && accepted > 0 {
 			return fmt.Errorf("%w: %w", errPartial, err)
 		}
@@ -81,5 +81,5 @@ func (s mailer) submit(ctx context.Context, m *notification) error {
 			return fmt.Errorf(`this is a listener of %s, so alerts would depend on the queue; remove "host" or name another server`, member)
 		}
 	}
-	return s.env.Submit(ctx, conn, s.settings, s.from, s.to, s.compose(m))
+	return s.env.Submit(ctx, conn, s.settings, s.from, s.to, s.compose(m), m.purpose)
 }

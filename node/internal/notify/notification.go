@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/security/loginbudget"
 )
 
 const (
@@ -49,6 +50,8 @@ type notification struct {
 
 	// verdict, unless empty, says which mail is stopped.
 	verdict string
+	// purpose applies to the logins of mail channels.
+	purpose loginbudget.Purpose
 }
 
 // item is one alert in a notification.

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/mail"
 )
 
@@ -28,9 +29,9 @@ type Environment struct {
 	// Dial opens a TCP connection. If it is nil, the operating system does.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Route delivers a message as the routers say, and returns the number of addresses that have accepted it.
-	Route func(ctx context.Context, from, to mail.Address, content []byte) (int, error)
+	Route func(ctx context.Context, from, to mail.Address, content []byte, why loginbudget.Purpose) (int, error)
 	// Submit delivers a message over a new connection to a channel's own host.
-	Submit func(ctx context.Context, conn net.Conn, channel config.AlertMail, from, to mail.Address, content []byte) error
+	Submit func(ctx context.Context, conn net.Conn, channel config.AlertMail, from, to mail.Address, content []byte, why loginbudget.Purpose) error
 	// MemberAt returns the member that accepts mail at an address.
 	MemberAt func(netip.AddrPort) (string, bool)
 	// Start starts a command as the node's user, in its own process group.

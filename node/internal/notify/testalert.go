@@ -48,8 +48,8 @@ func (n *Notifier) testLocally(ctx context.Context, channel string) []api.AlertT
 		return []api.AlertTestResult{{Node: n.o.Node, Outcome: api.AlertTestFailed, Error: err.Error()}}
 	}
 	m := newTestNotification(settings.origin, time.Now())
+	m.purpose = loginbudget.ForOperator()
 	results := make([]api.AlertTestResult, len(selected))
-	ctx = loginbudget.ForOperator(ctx)
 	var sending sync.WaitGroup
 	for i, d := range selected {
 		sending.Go(func() {

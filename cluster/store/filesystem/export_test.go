@@ -1,0 +1,4 @@
+package filesystem
+
+// SpaceAwaiter lets external tests assert which types implement spaceAwaiter.
+type SpaceAwaiter = spaceAwaiter

@@ -1,0 +1,10 @@
+package filesystem_test
+
+import (
+	"quorumta/cluster/store/filesystem"
+	"quorumta/internal/test/sim"
+)
+
+var (
+	_ filesystem.SpaceAwaiter = (*sim.Disk)(nil)
+)

@@ -1,0 +1,4 @@
+package schema
+
+// MixedPaths lets external tests assert which types implement mixedPaths.
+type MixedPaths = mixedPaths
