@@ -1,14 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
-	"quorumta/bench/depth"
 	"quorumta/bench/floor"
 	"quorumta/bench/internal/published"
 	"quorumta/bench/subject"
@@ -159,14 +157,6 @@ func TestCommandsOnOneNode(t *testing.T) {
 		c := depthCmd{Binary: binary, Nodes: 1, Levels: []int64{50}, Size: 1000, Bulk: 5, NewSize: 1000, Sessions: 2, For: time.Second}
 		if err := c.Run(t.Context()); err != nil {
 			t.Fatal(err)
-		}
-	})
-	t.Run("recovery", func(t *testing.T) {
-		retrySoon := func(config []byte) []byte { return bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 2s"), 1) }
-		r, err := depth.Recover(t.Context(), subject.Quorumta("quorumta-1", one.optionsFor(1, retrySoon)),
-			depth.RecoveryOptions{Dir: t.TempDir(), Queued: 50, Size: 1000, Sessions: 5, Drain: time.Minute})
-		if err != nil || r.Delivered != 50 || r.Accepted < 0 {
-			t.Errorf("Recover = %+v, %v, want 50 deliveries and an accepted probe", r, err)
 		}
 	})
 }

@@ -15,7 +15,7 @@ func TestAccessChangesApplyOnEveryRunningNodeAtOnce(t *testing.T) {
 		running := []string{"n1", "n2", "n3"}
 		expectRole := func(secret []byte, want cluster.Role) {
 			for _, name := range running {
-				if role, _ := w.node(name).RoleOfToken(secret); role != want {
+				if role := w.node(name).AccessOfToken(secret).Role; role != want {
 					w.t.Errorf("on %s, the token %q has the role %q, want %q", name, secret, role, want)
 				}
 			}

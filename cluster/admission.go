@@ -94,12 +94,6 @@ func (n *Node) AccessOf(cert *x509.Certificate) Access {
 	return Access{Role: m.RoleOf(c, hash[:], now), Applications: grant.Applications, Allow: grant.Allow}
 }
 
-// RoleOfToken returns the role that a token has on the admin port, and the name of its owner.
-func (n *Node) RoleOfToken(secret []byte) (Role, string) {
-	a := n.AccessOfToken(secret)
-	return a.Role, a.Name
-}
-
 // AccessOfToken returns the access that a token grants, or the zero value if it grants none.
 func (n *Node) AccessOfToken(secret []byte) Access {
 	hash := sha256.Sum256(secret)

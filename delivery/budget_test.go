@@ -167,14 +167,14 @@ func TestRepairEndsTheImmediateBouncing(t *testing.T) {
 		"check":   func(h *testNode) { h.delivery.RecordReachable(h.delivery.sites.All()[0].Hosts()) },
 		"resend": func(h *testNode) {
 			resend := queue.BulkResend{Query: queue.RetainedQuery{Only: queue.FailedRecipients}, By: "operator"}
-			if err := h.ResendAll(context.Background(), resend, func(queue.ResendEffect) {}); err != nil {
+			if err := h.ResendAll(context.Background(), resend, nil, func(queue.ResendEffect) {}); err != nil {
 				h.t.Fatal(err)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := openQueue(t, queue.Options{Log: slog.New(slog.DiscardHandler), KeepFailed: time.Hour}, func(o *Options) {
+				h := openQueue(t, queue.Options{Log: slog.New(slog.DiscardHandler), Retention: func() queue.Retention { return queue.Retention{Failed: time.Hour} }}, func(o *Options) {
 					o.Limits.Patience = time.Minute
 					o.Retry = ruled(t, retry.Options{}, retry.Step{Letter: 'F', Cutoff: 5 * time.Minute, Interval: time.Hour, Factor: 1})
 				})

@@ -25,7 +25,7 @@ func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sort
 	if q.WasRetried(m.Accepted.ID) || m.Accepted.Resent.Of != "" {
 		return nil, g.Recipients
 	}
-	f, ok := d.failures.CombinedFrom(g.Target.Way.Origin(), failures.Hosts(g.Target.Hosts))
+	f, ok := d.failures.Combined(g.Target.Way.Origin(), failures.Hosts(g.Target.Hosts))
 	now := q.Now()
 	f = f.Shifted(d.failures.ClockLag(now))
 	rules := d.rules.Load().Retry
@@ -52,7 +52,7 @@ func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sort
 
 // isRetryScheduled reports whether all hosts of t are failing, and their next attempt is yet to come.
 func (d *Deliverer) isRetryScheduled(t route.Target) bool {
-	f, failing := d.failures.CombinedFrom(t.Way.Origin(), failures.Hosts(t.Hosts))
+	f, failing := d.failures.Combined(t.Way.Origin(), failures.Hosts(t.Hosts))
 	return failing && d.failures.ClockLag(f.Next) > 0
 }
 

@@ -210,7 +210,7 @@ func TestExpiringMessageGetsLastAttempt(t *testing.T) {
 		id := h.submit(nil, "1@a.example") // starts the message's retry time
 		time.Sleep(90 * time.Minute)
 		key := failures.Host("a.example", "192.0.2.1:25")
-		tracker.Failed(key, event.ErrorRefused, mail.Reply{Text: "connection refused"})
+		tracker.Failed("", key, event.ErrorRefused, mail.Reply{Text: "connection refused"})
 		tracker.SetNextRetry([]failures.Key{key}, time.Now().Add(10*time.Hour), false)
 		time.Sleep(20 * time.Minute)
 		a.change(func(*remote) { reply = "" })

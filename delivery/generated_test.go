@@ -164,7 +164,7 @@ func (h *testNode) fastForward(d time.Duration) {
 
 // start starts the nodes.
 func (x *incident) start(t *testing.T) {
-	keeping := queue.Options{Log: slog.New(slog.DiscardHandler), KeepFailed: 24 * time.Hour}
+	keeping := queue.Options{Log: slog.New(slog.DiscardHandler), Retention: func() queue.Retention { return queue.Retention{Failed: 24 * time.Hour} }}
 	connect := func(o *Options) {
 		node := o.Process.Node
 		o.Sites.Dial = func(context.Context, netip.AddrPort) (net.Conn, error) {
@@ -333,7 +333,7 @@ func (x *incident) checkRecovery(t *testing.T) {
 		x.checkBadMessage(t)
 	}
 	resend := queue.BulkResend{Query: queue.RetainedQuery{Only: queue.FailedRecipients}, By: "operator"}
-	if err := x.node.ResendAll(t.Context(), resend, func(queue.ResendEffect) {}); err != nil {
+	if err := x.node.ResendAll(t.Context(), resend, nil, func(queue.ResendEffect) {}); err != nil {
 		t.Fatal(err)
 	}
 	x.node.waitEmpty()

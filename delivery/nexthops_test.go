@@ -85,11 +85,11 @@ func TestWaitingMailIsCountedAndReroutedWhetherTriedOrNot(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				h.expectWaiting(map[string]int{hopKey: 30})
 
-				if n, err := h.RerouteAll(t.Context(), h.waitingFor("hop.example:26"), []string{"backup.example"}, "op", ""); n != 0 || err != nil {
-					t.Fatalf("RerouteAll(another port) = %d, %v, want 0", n, err)
+				if n, err := rerouteAll(t, h.Queue, h.waitingFor("hop.example:26"), "backup.example"); n != 0 || err != nil {
+					t.Fatalf("rerouteAll(another port) = %d, %v, want 0", n, err)
 				}
-				if n, err := h.RerouteAll(t.Context(), h.waitingFor("HOP.example"), []string{"backup.example"}, "op", ""); n != 30 || err != nil {
-					t.Fatalf("RerouteAll() = %d, %v, want 30", n, err)
+				if n, err := rerouteAll(t, h.Queue, h.waitingFor("HOP.example"), "backup.example"); n != 30 || err != nil {
+					t.Fatalf("rerouteAll() = %d, %v, want 30", n, err)
 				}
 				if _, err := h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "op", ""); err != nil {
 					t.Fatal(err)
@@ -272,4 +272,15 @@ func acceptEvery(interval time.Duration) func(string) string {
 		next = time.Now().Add(interval)
 		return ""
 	}
+}
+
+// rerouteAll reroutes the selected messages to host, and returns how many it has changed.
+func rerouteAll(t *testing.T, q *queue.Queue, s queue.Selection, host string) (n int, err error) {
+	change := queue.Change{Act: queue.ActionReroute, Hosts: []string{host}, By: "op"}
+	err = q.ChangeAll(t.Context(), change, s, func(e queue.Effect) {
+		if e.Skipped == "" && !e.Unknown {
+			n++
+		}
+	})
+	return n, err
 }

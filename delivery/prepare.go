@@ -247,7 +247,7 @@ func (p *preparation) newJob() window.Job {
 func (d *Deliverer) siteOf(g sorting.Group, m *state.Message) *site.Site {
 	first := &m.Recipients[g.Recipients[0]]
 	origin := site.Origin{Router: g.Router, Domain: first.Address.Domain}
-	s := d.sites.SiteFrom(g.Target, origin)
+	s := d.sites.Site(g.Target, origin)
 	if !g.Target.Named {
 		d.mxHops.set(origin, hopname.Of(g.Target.Key), d.o.Now())
 	}

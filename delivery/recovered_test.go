@@ -57,7 +57,7 @@ func TestMassRecoveryBatchesQueueScans(t *testing.T) {
 		}
 		for i := range many {
 			key := failures.Host(fmt.Sprintf("h%d.example", i), "192.0.2.1:25")
-			tracker.Failed(key, event.ErrorRefused, mail.Reply{})
+			tracker.Failed("", key, event.ErrorRefused, mail.Reply{})
 			tracker.RecordSuccess(key, []failures.Key{key})
 		}
 		start := time.Now()

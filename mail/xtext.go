@@ -1,15 +1,10 @@
 package mail
 
 import (
-	"errors"
 	"fmt"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 )
-
-// ErrBadXText is returned for invalid xtext, and for xtext that decodes to control characters.
-var ErrBadXText = errors.New("invalid xtext: expected printable ASCII, with other bytes encoded as +XX")
 
 const upperHex = "0123456789ABCDEF"
 
@@ -52,33 +47,6 @@ func UTF8XText(s string) string {
 		fmt.Fprintf(&b, `\x{%02X}`, r)
 	}
 	return b.String()
-}
-
-// ParseXText decodes xtext. It rejects control characters and invalid UTF-8, because the result goes into DSN
-// header fields.
-func ParseXText(s string) (string, error) {
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		c := s[i]
-		switch {
-		case isXChar(c):
-			b.WriteByte(c)
-			continue
-		case c != '+' || i+2 >= len(s):
-			return "", ErrBadXText
-		}
-		hi, lo := hexValue(s[i+1]), hexValue(s[i+2])
-		if hi < 0 || lo < 0 {
-			return "", ErrBadXText
-		}
-		b.WriteByte(byte(hi<<4 | lo))
-		i += 2
-	}
-	text := b.String()
-	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
-		return "", ErrBadXText
-	}
-	return text, nil
 }
 
 // isXChar reports whether c needs no escaping in xtext.

@@ -2,7 +2,10 @@ package mail
 
 import (
 	"errors"
+	"strings"
 	"testing"
+	"unicode"
+	"unicode/utf8"
 )
 
 func TestXText(t *testing.T) {
@@ -16,16 +19,8 @@ func TestXText(t *testing.T) {
 		if got := XText(tt.plain); got != tt.xtext {
 			t.Errorf("%q: encoded as %q, want %q", tt.plain, got, tt.xtext)
 		}
-		if got, err := ParseXText(tt.xtext); got != tt.plain || err != nil {
-			t.Errorf("ParseXText(%q) = %q, %v, want %q", tt.xtext, got, err, tt.plain)
-		}
-	}
-	if got, err := ParseXText("a+2bb"); got != "a+b" || err != nil {
-		t.Errorf("ParseXText() with lowercase hex = %q, %v, want \"a+b\"", got, err)
-	}
-	for _, s := range []string{"a=b", "a b", "a+", "a+2", "a+2G", "a+G2", "+0D+0A", "+00", "+7F", "+FF", "ö", "a\n"} {
-		if got, err := ParseXText(s); !errors.Is(err, ErrBadXText) {
-			t.Errorf("ParseXText(%q) = %q, %v, want ErrBadXText", s, got, err)
+		if got, err := parseXText(tt.xtext); got != tt.plain || err != nil {
+			t.Errorf("parseXText(%q) = %q, %v, want %q", tt.xtext, got, err, tt.plain)
 		}
 	}
 }
@@ -49,12 +44,40 @@ func TestOriginalText(t *testing.T) {
 func FuzzXText(f *testing.F) {
 	f.Add("a+2Bb")
 	f.Fuzz(func(t *testing.T, s string) {
-		plain, err := ParseXText(s)
+		plain, err := parseXText(s)
 		if err != nil {
 			return
 		}
-		if again, err := ParseXText(XText(plain)); err != nil || again != plain {
-			t.Fatalf("ParseXText(%q) = %q, but its round trip gives %q, %v", s, plain, again, err)
+		if again, err := parseXText(XText(plain)); err != nil || again != plain {
+			t.Fatalf("parseXText(%q) = %q, but its round trip gives %q, %v", s, plain, again, err)
 		}
 	})
+}
+
+var errBadXText = errors.New("invalid xtext")
+
+// parseXText is the inverse of XText. It rejects control characters and invalid UTF-8.
+func parseXText(s string) (string, error) {
+	var b strings.Builder
+	for i := 0; i < len(s); i++ {
+		c := s[i]
+		switch {
+		case isXChar(c):
+			b.WriteByte(c)
+			continue
+		case c != '+' || i+2 >= len(s):
+			return "", errBadXText
+		}
+		hi, lo := hexValue(s[i+1]), hexValue(s[i+2])
+		if hi < 0 || lo < 0 {
+			return "", errBadXText
+		}
+		b.WriteByte(byte(hi<<4 | lo))
+		i += 2
+	}
+	text := b.String()
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+		return "", errBadXText
+	}
+	return text, nil
 }

@@ -45,7 +45,7 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 		{`routers: [{name: down, hosts: [192.0.2.26]}]`, "", syscall.ECONNREFUSED.Error()},
 		{`routers: [{name: drop, accept: drop}]`, "", "discard"},
 	} {
-		f, err := config.LoadWith(configText(t, c.settings), filepath.Join(files.dir, "quorumta.yaml"), config.Options{})
+		f, err := config.LoadText(configText(t, c.settings), filepath.Join(files.dir, "quorumta.yaml"), config.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

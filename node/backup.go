@@ -14,9 +14,9 @@ import (
 func (n *node) writeBackup(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.Progress)) (omitted []string, err error) {
 	s, err := n.captureSettings(q.Secrets)
 	if err != nil {
-		return []string{"this node's settings and files (" + err.Error() + ")"}, n.archive.Write(ctx, w, q.Rate, progress)
+		return []string{"this node's settings and files (" + err.Error() + ")"}, n.archive.Write(ctx, w, nil, q.Rate, progress)
 	}
-	return s.Omitted, n.archive.WriteWithSettings(ctx, w, s.Encode(), q.Rate, progress)
+	return s.Omitted, n.archive.Write(ctx, w, s.Encode(), q.Rate, progress)
 }
 
 // captureSettings returns a snapshot of the running configuration and its files.

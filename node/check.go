@@ -41,10 +41,10 @@ func readConfig(path string, o config.Options) (*config.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	return config.LoadWith(text, path, o)
+	return config.LoadText(text, path, o)
 }
 
-// CheckOptions selects the configuration that CheckWith validates, and how.
+// CheckOptions selects the configuration that Check validates, and how.
 type CheckOptions struct {
 	// Path is the configuration file, and Node overrides the node name in it.
 	Path, Node string
@@ -60,7 +60,7 @@ type CheckOptions struct {
 	memo *memo.Store
 }
 
-// CheckResult counts the lines that CheckWith wrote besides errors.
+// CheckResult counts the lines that Check wrote besides errors.
 type CheckResult struct {
 	Warnings, Unchecked int
 	// FailingTokens counts the OAuth tokens that the running node cannot obtain or renew.
@@ -72,15 +72,10 @@ type CheckResult struct {
 }
 
 // Check validates a configuration and writes its warnings and errors to w, one per line. It fails if there are
-// errors. New defects and an even number of members are errors unless force is set.
-func Check(ctx context.Context, path, name string, force bool, w io.Writer) error {
-	_, err := CheckWith(ctx, CheckOptions{Path: path, Node: name, Force: force, AllowDefects: force}, w)
-	return err
-}
-
-// CheckWith is like Check, with options. It also writes a line for each thing that it could not check. If a node has run
-// with this file, it fails for the edits that a start would reject, and says what the node would run instead.
-func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
+// errors. New defects and an even number of members are errors unless o permits them.
+// It also writes a line for each thing that it could not check. If a node has run with this file, it fails for the
+// edits that a start would reject, and says what the node would run instead.
+func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
 	var printed strings.Builder
 	o.memo = &memo.Store{}
 	g := newGate(o.Path, o.Node, o.memo, func(f *config.File) gate.Findings { return examineOnHost(f, nil) })
@@ -287,7 +282,7 @@ func loadForCheck(o CheckOptions) (f *config.File, cleanup func(), err error) {
 
 // loadText is like Load, but takes the content of the file from text.
 func loadText(text []byte, path string, o config.Options) (*config.File, error) {
-	f, err := config.LoadWith(text, path, o)
+	f, err := config.LoadText(text, path, o)
 	if err != nil {
 		return nil, err
 	}

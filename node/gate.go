@@ -26,7 +26,7 @@ import (
 func newGate(path, name string, store *memo.Store, examine func(*config.File) gate.Findings) *gate.Gate {
 	load := func(text []byte, path string, o config.Options) (*config.File, error) {
 		o.Memo = store
-		return config.LoadWith(text, path, o)
+		return config.LoadText(text, path, o)
 	}
 	build := func(text []byte, path string, o config.Options) (*config.File, gate.Findings, error) {
 		o.Memo = store

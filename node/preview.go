@@ -204,7 +204,7 @@ func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*
 		return newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return routers }, &callouts{}, env.log)
 	}
 	c.Bound = func(p *smtp.Policy, now func() time.Time) error {
-		counters, err := counting.AloneAt(now)
+		counters, err := counting.Alone(now)
 		if err == nil {
 			err = counting.Bound(p, f, counters)
 		}

@@ -120,7 +120,7 @@ func configText(t *testing.T, settings string) []byte {
 // compile compiles previewBase with the settings. The caller closes the result.
 func (f *previewFixture) compile(t *testing.T, settings string) *forecast.Configuration {
 	t.Helper()
-	file, err := config.LoadText(configText(t, settings), filepath.Join(f.dir, "quorumta.yaml"), "")
+	file, err := config.LoadText(configText(t, settings), filepath.Join(f.dir, "quorumta.yaml"), config.Options{Node: ""})
 	if err != nil {
 		t.Fatal(err)
 	}

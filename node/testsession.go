@@ -48,7 +48,7 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	if err != nil {
 		return err
 	}
-	counters, err := counting.Alone()
+	counters, err := counting.Alone(time.Now)
 	if err != nil {
 		return err
 	}

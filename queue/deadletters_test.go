@@ -113,7 +113,7 @@ func (h failingQueue) expect(id mail.MessageID, want string) {
 
 // resendAll resends in bulk and returns the copies.
 func (h failingQueue) resendAll(only RecipientFilter) (copies []mail.MessageID) {
-	err := h.ResendAll(h.t.Context(), BulkResend{Query: RetainedQuery{Only: only}, By: "op"}, func(e ResendEffect) {
+	err := h.ResendAll(h.t.Context(), BulkResend{Query: RetainedQuery{Only: only}, By: "op"}, nil, func(e ResendEffect) {
 		if e.Copy != "" {
 			copies = append(copies, e.Copy)
 		}
@@ -138,7 +138,7 @@ func (h failingQueue) pending(ids []mail.MessageID) string {
 }
 
 func TestFailedMailIsRetainedUntilItsSenderIsTold(t *testing.T) {
-	withFailures(t, Options{KeepUndelivered: time.Minute}, func(t *testing.T, h failingQueue) {
+	withFailures(t, Options{Retention: retain(Retention{Undelivered: time.Minute})}, func(t *testing.T, h failingQueue) {
 		told := h.accept(10, "a@b.example")
 		bounce := h.bounce(told, 0)
 		time.Sleep(2 * time.Minute)
@@ -170,7 +170,7 @@ func TestFailedMailIsRetainedUntilItsSenderIsTold(t *testing.T) {
 }
 
 func TestMergedBounceDecidesForAllThatItReplaces(t *testing.T) {
-	withFailures(t, Options{KeepUndelivered: time.Hour}, func(t *testing.T, h failingQueue) {
+	withFailures(t, Options{Retention: retain(Retention{Undelivered: time.Hour})}, func(t *testing.T, h failingQueue) {
 		id := h.accept(10, "a@b.example", "b@b.example")
 		first, second := h.bounce(id, 0), h.bounce(id, 1)
 		merged := []event.Event{&event.Removed{MergedInto: first}}
@@ -184,7 +184,7 @@ func TestMergedBounceDecidesForAllThatItReplaces(t *testing.T) {
 }
 
 func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
-	for _, o := range []Options{{}, {KeepUndelivered: time.Hour, Level: func() int { return event.DeadLettersVersion - 1 }}} {
+	for _, o := range []Options{{}, {Retention: retain(Retention{Undelivered: time.Hour}), Level: func() int { return event.DeadLettersVersion - 1 }}} {
 		withFailures(t, o, func(t *testing.T, h failingQueue) {
 			id := h.accept(10, "a@b.example")
 			report := newBounce()
@@ -202,7 +202,7 @@ func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
 func TestEncryptedDeadLetter(t *testing.T) {
 	keys := new(changingKeys)
 	key := keys.use(encryption.Generate())
-	withFailures(t, Options{KeepUndelivered: time.Hour, KeepContent: 10 * time.Second, Keys: keys}, func(t *testing.T, h failingQueue) {
+	withFailures(t, Options{Retention: retain(Retention{Undelivered: time.Hour, Content: 10 * time.Second}), Keys: keys}, func(t *testing.T, h failingQueue) {
 		id := h.accept(2*event.MaxPart, "a@b.example")
 		want, _, err := h.ContentPrefix(t.Context(), id, 3*event.MaxPart)
 		h.must(err)
@@ -232,7 +232,7 @@ func TestEncryptedDeadLetter(t *testing.T) {
 func TestConcurrentBulkResendsSendNothingTwice(t *testing.T) {
 	const messages = 130 // more than a page
 	for _, keep := range []time.Duration{0, time.Hour} {
-		withFailures(t, Options{KeepUndelivered: time.Hour, KeepContent: keep}, func(t *testing.T, h failingQueue) {
+		withFailures(t, Options{Retention: retain(Retention{Undelivered: time.Hour, Content: keep})}, func(t *testing.T, h failingQueue) {
 			for range messages {
 				id := h.accept(10, "good@b.example", "bad@b.example")
 				h.succeed(id, 0)
@@ -261,7 +261,7 @@ func TestConcurrentBulkResendsSendNothingTwice(t *testing.T) {
 }
 
 func TestBulkResendDoesNotResendItsCopies(t *testing.T) {
-	withFailures(t, Options{KeepContent: time.Hour}, func(t *testing.T, h failingQueue) {
+	withFailures(t, Options{Retention: retain(Retention{Content: time.Hour})}, func(t *testing.T, h failingQueue) {
 		h.succeed(h.accept(10, "a@b.example"), 0)
 		h.must(h.Bounce(t.Context(), h.accept(10, "stopped@b.example"), &event.Bounced{By: "op"}, nil))
 		copies := h.resendAll(AllRecipients)
@@ -279,7 +279,7 @@ func TestBulkResendDoesNotResendItsCopies(t *testing.T) {
 // Only the failed members of an alias get a copy, even while the original is queued. An alias that failed as a whole
 // is routed again.
 func TestResendOfFailedAliasMembers(t *testing.T) {
-	withFailures(t, Options{KeepUndelivered: time.Hour}, func(t *testing.T, h failingQueue) {
+	withFailures(t, Options{Retention: retain(Retention{Undelivered: time.Hour})}, func(t *testing.T, h failingQueue) {
 		id := h.accept(10, "team@b.example", "broken@b.example")
 		for n, members := range [][]string{{"good@c.example", "bad@c.example", "slow@c.example"}, {"typo@c.example"}} {
 			e := &event.Expanded{Recipient: uint32(n), Router: "aliases", Handling: mail.Handling{Data: "list"}}
@@ -315,7 +315,7 @@ func (l *evictionLog) Write(line []byte) (int, error) {
 func TestFloodOfFailuresIsEvictedAndReported(t *testing.T) {
 	testenv.SkipIfShort(t, "fails 20,000 messages")
 	evictions := new(evictionLog)
-	o := Options{KeepUndelivered: time.Hour, TrustedClient: func(string) bool { return false }, Log: slog.New(slog.NewTextHandler(evictions, nil))}
+	o := Options{Retention: retain(Retention{Undelivered: time.Hour}), TrustedClient: func(string) bool { return false }, Log: slog.New(slog.NewTextHandler(evictions, nil))}
 	withFailures(t, o, func(t *testing.T, h failingQueue) {
 		var flood []event.Group
 		for n := range 2 * 10_002 {
@@ -340,7 +340,7 @@ func TestFloodOfFailuresIsEvictedAndReported(t *testing.T) {
 // The log does not call a message gone while another setting retains it.
 func TestExpiredDeadLetterThatIsStillRetainedIsReportedAsSuch(t *testing.T) {
 	var log lockedBuffer
-	o := Options{KeepUndelivered: time.Minute, KeepContent: time.Hour, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	o := Options{Retention: retain(Retention{Undelivered: time.Minute, Content: time.Hour}), Log: slog.New(slog.NewTextHandler(&log, nil))}
 	withFailures(t, o, func(t *testing.T, h failingQueue) {
 		id := h.accept(10, "a@b.example")
 		h.reject(h.bounce(id, 0), 0)

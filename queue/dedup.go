@@ -53,7 +53,7 @@ func NamedFingerprint(submitter, key string) *Fingerprint {
 //
 // Unless w is nil, the upload outlasts an outage for as long as w waits.
 func (q *Queue) BeginDeduplicated(ctx context.Context, f *Fingerprint, w OutageWaiter, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	return q.intake.BeginDeduplicated(ctx, f, w, prefix)
+	return q.intake.Begin(ctx, f, w, prefix)
 }
 
 // Find returns the ID of the message that was submitted with an idempotency key, or "" if there is none.

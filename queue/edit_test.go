@@ -91,7 +91,7 @@ func TestEditRequiresFinalizedUpgrade(t *testing.T) {
 	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, ErrTooNew) {
 		t.Errorf("Reroute() with a reason = %v, want ErrTooNew", err)
 	}
-	if n, err := h.RerouteAll(t.Context(), Selection{Domain: "b.example"}, []string{"h"}, "op", ""); err != nil || n != 1 {
-		t.Errorf("RerouteAll() = %d, %v, want 1", n, err)
+	if n, err := h.countChanged(t.Context(), Change{Act: ActionReroute, Hosts: []string{"h"}, By: "op"}, Selection{Domain: "b.example"}); err != nil || n != 1 {
+		t.Errorf("countChanged(reroute) = %d, %v, want 1", n, err)
 	}
 }

@@ -11,13 +11,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// KeysInUse returns the encryption keys that the content in this node's replica of a shard needs. It fails if
-// there is no replica.
-func (q *Queue) KeysInUse(shard uint16) (list []state.KeyUse, err error) {
-	err = q.shards.View(shard, func(r state.Reader) { list = state.KeysInUse(r) })
-	return list, err
-}
-
 // activeKey returns the key for new content, or nil if encryption is off. The error is an ErrUnavailable.
 func (q *Queue) activeKey() (*encryption.Key, error) {
 	key, err := q.o.Keys.Active()

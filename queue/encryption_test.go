@@ -38,7 +38,7 @@ func withKeys(t *testing.T, f func(t *testing.T, h *testQueue, o *Leader, keys *
 	synctest.Test(t, func(t *testing.T) {
 		keys := new(changingKeys)
 		keys.use()
-		h := open(t, 1, Options{Keys: keys, KeepContent: time.Minute, UploadTimeout: time.Minute})
+		h := open(t, 1, Options{Keys: keys, Retention: retain(Retention{Content: time.Minute}), UploadTimeout: time.Minute})
 		defer h.close()
 		o := h.awaitLeader()
 		eventually(t, "the queue to be ready", func() bool { return h.Ready() == nil })
@@ -254,4 +254,11 @@ func TestImportOfEncryptedMessage(t *testing.T) {
 		expectContent(t, o, id, smallSecret)
 		h.expectKeysInUse(state.KeyUse{Key: active, Queued: 1})
 	})
+}
+
+// KeysInUse returns the encryption keys that the content in this node's replica of a shard needs. It fails if
+// there is no replica.
+func (q *Queue) KeysInUse(shard uint16) (list []state.KeyUse, err error) {
+	err = q.shards.View(shard, func(r state.Reader) { list = state.KeysInUse(r) })
+	return list, err
 }

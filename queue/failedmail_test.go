@@ -26,7 +26,7 @@ func (h failingQueue) acceptOwn(to ...string) mail.MessageID {
 }
 
 func TestAllFailedMailOfOwnClientsIsRetained(t *testing.T) {
-	withFailures(t, Options{KeepFailed: time.Minute, KeepUndelivered: time.Hour}, func(t *testing.T, h failingQueue) {
+	withFailures(t, Options{Retention: retain(Retention{Failed: time.Minute, Undelivered: time.Hour})}, func(t *testing.T, h failingQueue) {
 		told := h.acceptOwn("told@b.example")
 		h.succeed(h.bounce(told, 0), 0, 1)
 		silent := h.acceptOwn("silent@b.example")
@@ -66,12 +66,12 @@ func TestAllFailedMailOfOwnClientsIsRetained(t *testing.T) {
 }
 
 func TestNoFailedMailWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
-	for _, o := range []Options{{}, {KeepFailed: time.Hour, Level: func() int { return 12 }}} {
+	for _, o := range []Options{{}, {Retention: retain(Retention{Failed: time.Hour}), Level: func() int { return 12 }}} {
 		withFailures(t, o, func(t *testing.T, h failingQueue) {
 			id := h.acceptOwn("a@b.example")
 			h.reject(id, 0)
 			if h.hasContent(id) {
-				t.Errorf("the content is retained with KeepFailed %v", o.KeepFailed)
+				t.Errorf("the content is retained with the periods %+v", h.retention())
 			}
 		})
 	}
@@ -102,7 +102,7 @@ func TestFailedMailOfSeveralPagesSurvivesARestart(t *testing.T) {
 
 // openFailing starts a queue that retains failed mail for an hour.
 func openFailing(t *testing.T, c cluster.Options) failingQueue {
-	h := openWith(t, c, Options{KeepFailed: time.Hour, KeepUndelivered: time.Hour})
+	h := openWith(t, c, Options{Retention: retain(Retention{Failed: time.Hour, Undelivered: time.Hour})})
 	leader := h.awaitLeader()
 	eventually(t, "the queue to be ready", func() bool { return h.Ready() == nil })
 	return failingQueue{h, leader}

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -97,4 +98,21 @@ func TestSuspendHoldsAllRestoredMail(t *testing.T) {
 	if err := Suspend(rows, rows, 9, 3, time.Time{}, at, ""); err == nil {
 		t.Error("Suspend() with a zero time succeeded, want an error")
 	}
+}
+
+// Suspend suspends all messages of a shard that was restored from a backup until an operator resumes them,
+// because they may have been delivered since the backup was taken. This includes messages that were resumed
+// after an earlier restore.
+//
+// Call it before the shard's Raft group is first opened, with the index and term of the last entry in the
+// state. Every restored replica must get the same arguments.
+func Suspend(view cluster.View, batch cluster.Batch, index, term uint64, at, backup time.Time, by string) error {
+	e := event.Entry{Term: term, Groups: []event.Group{{
+		At:     at.UTC().Truncate(time.Millisecond),
+		Events: []event.Event{&event.Suspended{By: by, Backup: backup.UTC().Truncate(time.Millisecond)}},
+	}}}
+	if r := state.Apply(view, batch, index, term, e)[0]; !r.OK() {
+		return fmt.Errorf("internal error: cannot suspend the restored messages (result %q)", r)
+	}
+	return nil
 }

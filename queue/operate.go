@@ -172,11 +172,6 @@ func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, 
 	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Rerouted{By: by, Hosts: hosts, Why: reason}}})
 }
 
-// RerouteAll reroutes all selected messages and returns how many it changed.
-func (q *Queue) RerouteAll(ctx context.Context, s Selection, hosts []string, by, reason string) (int, error) {
-	return q.countChanged(ctx, Change{Act: ActionReroute, Hosts: hosts, By: by, Reason: reason}, s)
-}
-
 // countChanged is ChangeAll for callers that need only the number of changed messages.
 func (q *Queue) countChanged(ctx context.Context, c Change, s Selection) (n int, err error) {
 	err = q.ChangeAll(ctx, c, s, func(e Effect) {

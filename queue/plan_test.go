@@ -121,7 +121,7 @@ func openWithExpressions(t *testing.T) *testQueue {
 			}[text], nil
 		}, nil
 	}
-	h := open(t, 1, Options{Filter: filter, KeepFailed: time.Hour})
+	h := open(t, 1, Options{Filter: filter, Retention: retain(Retention{Failed: time.Hour})})
 	h.awaitLeader()
 	return h
 }
@@ -153,7 +153,7 @@ func TestExpressionSelectsRecipientsToResend(t *testing.T) {
 	for expr, want := range map[string]int{"several": 2, "several and gone": 1, "both": 0} {
 		var effects []ResendEffect
 		resend := BulkResend{Query: RetainedQuery{ID: id, Selection: Selection{If: expr}}, By: "op", DryRun: true}
-		h.must(h.ResendAll(t.Context(), resend, func(e ResendEffect) { effects = append(effects, e) }))
+		h.must(h.ResendAll(t.Context(), resend, nil, func(e ResendEffect) { effects = append(effects, e) }))
 		if len(effects) != 1 || len(effects[0].Original.Recipients) != want || (effects[0].Skipped == SkippedInseparable) != (want == 0) {
 			t.Errorf("a resend for %q has the effects %+v, want %d recipients", expr, effects, want)
 		}

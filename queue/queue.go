@@ -69,17 +69,7 @@ var (
 type Options struct {
 	// SubmitWait is how long a submission with an unknown outcome is retried; 0 means 30 s.
 	SubmitWait time.Duration
-	// History is the retention of the history of completed messages. The minimum is one hour, during which a
-	// reused ID must be detected.
-	History time.Duration
-	// KeepContent is the retention of their content, for resending; 0 means none.
-	KeepContent time.Duration
-	// KeepUndelivered is the retention of a failed message whose bounce has failed too. Unless it is 0, every
-	// failed message is retained until its bounce has ended.
-	KeepUndelivered time.Duration
-	// KeepFailed is the retention of all failed mail of our own clients, whatever became of its bounces; 0 means none.
-	KeepFailed time.Duration
-	// Retention, unless it is nil, replaces these four periods by ones that can change.
+	// Retention returns the current retention periods. nil means the shortest ones.
 	Retention func() Retention
 	// TrustedClient reports whether the relay knows the address of a client that has not authenticated. The failed
 	// mail of other clients is evicted first. nil trusts all clients.
@@ -241,7 +231,6 @@ func (o Options) withDefaults() Options {
 	if o.SubmitWait <= 0 {
 		o.SubmitWait = 30 * time.Second
 	}
-	o.History = max(o.History, time.Hour)
 	if o.UploadTimeout <= 0 {
 		o.UploadTimeout = time.Hour
 	}
@@ -356,7 +345,7 @@ type Upload = intake.Upload
 // message's ID. It is called again if the message moves to another shard and gets a new ID. Begin returns
 // ErrUnavailable or ErrDiskFull if no shard accepts mail. It is safe for concurrent use.
 func (q *Queue) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	return q.intake.Begin(ctx, prefix)
+	return q.intake.Begin(ctx, nil, nil, prefix)
 }
 
 // MayWish reports whether the cluster's format version allows REQUIRETLS (RFC 8689) and priorities (RFC 6710)

@@ -73,7 +73,7 @@ func TestRetainedContentExpires(t *testing.T) {
 			if level < event.RetainedContentVersion {
 				keep = time.Hour
 			}
-			h := open(t, 1, Options{KeepContent: keep, UploadTimeout: 400 * time.Millisecond, Level: func() int { return level }})
+			h := open(t, 1, Options{Retention: retain(Retention{Content: keep}), UploadTimeout: 400 * time.Millisecond, Level: func() int { return level }})
 			h.awaitLeader()
 			id := h.submitAndBounce(submission("a@b.example"))
 			eventually(t, "the content to be gone", func() bool { return !h.hasContent(id) })
@@ -86,7 +86,7 @@ func TestRetainedContentExpires(t *testing.T) {
 
 // A resent message keeps its header edits and per-recipient policy actions.
 func TestResend(t *testing.T) {
-	h := open(t, 1, Options{KeepContent: time.Hour, UploadTimeout: 400 * time.Millisecond})
+	h := open(t, 1, Options{Retention: retain(Retention{Content: time.Hour}), UploadTimeout: 400 * time.Millisecond})
 	h.awaitLeader()
 	s := treatedSubmission()
 	s.Header = []mail.HeaderEdit{{Put: "X-Rule: yes\r\n"}}
@@ -124,7 +124,7 @@ func TestResend(t *testing.T) {
 
 // A scheduled message that was bounced early keeps its release time and REQUIRETLS when it is resent.
 func TestResendKeepsTheReleaseTime(t *testing.T) {
-	h := open(t, 1, Options{KeepContent: time.Hour})
+	h := open(t, 1, Options{Retention: retain(Retention{Content: time.Hour})})
 	h.awaitLeader()
 	s := submission("a@b.example")
 	s.Release, s.Envelope.RequireTLS = time.Now().Add(time.Hour).Truncate(time.Millisecond), true
@@ -137,3 +137,6 @@ func TestResendKeepsTheReleaseTime(t *testing.T) {
 		t.Errorf("Show() = %+v, %v, want the original release time and RequireTLS", m, err)
 	}
 }
+
+// retain returns an Options.Retention whose periods never change.
+func retain(r Retention) func() Retention { return func() Retention { return r } }

@@ -52,19 +52,18 @@ type ResendEffect struct {
 	Original Retained
 	// Copy is the new message, if there is one.
 	Copy mail.MessageID
-	// OptedOut lists the selected recipients that ResendAllExcept has excluded.
+	// OptedOut lists the selected recipients that ResendAll has excluded.
 	OptedOut []mail.Address
 }
 
 // ResendAll resends the selected messages, and calls report for each, one call at a time. It skips recipients that
 // have been resent before, so it can be repeated, even concurrently, and messages that have been resent to another
 // address. A message or shard that fails does not stop the others; the error is one of Resend's.
-func (q *Queue) ResendAll(ctx context.Context, r BulkResend, report func(ResendEffect)) error {
-	return q.ResendAllExcept(ctx, r, noOptOuts, report)
-}
-
-// ResendAllExcept is like ResendAll, but also skips the recipients who have opted out.
-func (q *Queue) ResendAllExcept(ctx context.Context, r BulkResend, optOuts OptOuts, report func(ResendEffect)) error {
+// It also skips the recipients who have opted out, unless optOuts is nil.
+func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, report func(ResendEffect)) error {
+	if optOuts == nil {
+		optOuts = noOptOuts
+	}
 	start := FirstID(q.clock.Now())
 	var unreadable error
 	err := q.EachRetained(ctx, r.Query, func(page []Retained) error {

@@ -3,10 +3,7 @@ package queue
 import (
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
-	"quorumta/cluster"
 	"quorumta/internal/system/rpc"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -19,23 +16,6 @@ const callResume rpc.Method[resumeRequest, resumeResponse] = "queue.resume"
 
 // Suspension describes why the messages of a restored shard are suspended.
 type Suspension = query.Suspension
-
-// Suspend suspends all messages of a shard that was restored from a backup until an operator resumes them,
-// because they may have been delivered since the backup was taken. This includes messages that were resumed
-// after an earlier restore.
-//
-// Call it before the shard's Raft group is first opened, with the index and term of the last entry in the
-// state. Every restored replica must get the same arguments.
-func Suspend(view cluster.View, batch cluster.Batch, index, term uint64, at, backup time.Time, by string) error {
-	e := event.Entry{Term: term, Groups: []event.Group{{
-		At:     at.UTC().Truncate(time.Millisecond),
-		Events: []event.Event{&event.Suspended{By: by, Backup: backup.UTC().Truncate(time.Millisecond)}},
-	}}}
-	if r := state.Apply(view, batch, index, term, e)[0]; !r.OK() {
-		return fmt.Errorf("internal error: cannot suspend the restored messages (result %q)", r)
-	}
-	return nil
-}
 
 // resumeRequest asks a leader to end the suspension of a shard.
 type resumeRequest struct {

@@ -2,9 +2,17 @@ package queue
 
 import "time"
 
-// Retention holds the periods that Options.History, KeepContent, KeepUndelivered and KeepFailed describe.
+// Retention holds the periods for which completed messages are retained.
 type Retention struct {
-	History, Content, Undelivered, Failed time.Duration
+	// History applies to their history. The minimum is one hour, during which a reused ID must be detected.
+	History time.Duration
+	// Content applies to their content, for resending; 0 means none.
+	Content time.Duration
+	// Undelivered applies to a failed message whose bounce has failed too. Unless it is 0, every failed message is
+	// retained until its bounce has ended.
+	Undelivered time.Duration
+	// Failed applies to all failed mail of our own clients, whatever became of its bounces; 0 means none.
+	Failed time.Duration
 	// Provisional means that the cluster's periods may be longer, so nothing may expire yet.
 	Provisional bool
 }
@@ -14,10 +22,10 @@ const indefinitely = 25 * 365 * 24 * time.Hour
 
 // retention returns the current periods.
 func (q *Queue) retention() Retention {
-	if q.o.Retention == nil {
-		return Retention{History: q.o.History, Content: q.o.KeepContent, Undelivered: q.o.KeepUndelivered, Failed: q.o.KeepFailed}
+	var r Retention
+	if q.o.Retention != nil {
+		r = q.o.Retention()
 	}
-	r := q.o.Retention()
 	r.History = max(r.History, time.Hour)
 	return r
 }

@@ -50,7 +50,7 @@ func TestDeadLettersAreCountedByKey(t *testing.T) {
 	for _, keep := range []time.Duration{0, 10 * time.Second, time.Hour} {
 		keys := new(changingKeys)
 		keys.use()
-		withFailures(t, Options{KeepUndelivered: time.Hour, KeepContent: keep, Keys: keys}, func(t *testing.T, h failingQueue) {
+		withFailures(t, Options{Retention: retain(Retention{Undelivered: time.Hour, Content: keep}), Keys: keys}, func(t *testing.T, h failingQueue) {
 			addDeadLetter := func() {
 				h.must(h.Operate(t.Context(), ActionRemove, h.bounce(h.accept(10, "a@b.example"), 0), "op", ""))
 			}

@@ -6,23 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 )
-
-// Written returns the bytes that the process has written to disk so far.
-func (n *Node) Written() (int64, error) {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(n.PID()) + "/io")
-	if err != nil {
-		return 0, err
-	}
-	for line := range strings.Lines(string(text)) {
-		if v, ok := strings.CutPrefix(line, "write_bytes:"); ok {
-			return strconv.ParseInt(strings.TrimSpace(v), 10, 64)
-		}
-	}
-	return 0, errors.New("no write_bytes in /proc/PID/io")
-}
 
 // DiskUse returns the total size of the files under dir.
 func DiskUse(dir string) int64 {

@@ -421,3 +421,10 @@ func TestStaleVoterElectsNewlyAddedVoter(t *testing.T) {
 		})
 	}
 }
+
+// Reopen closes the replica and opens it again.
+func (g *Group) Reopen(reason string) {
+	if r, err := g.replica(); err == nil {
+		r.requestReopen(reason)
+	}
+}

@@ -283,13 +283,6 @@ func (g *Group) replica() (*replica, error) {
 	return g.current, nil
 }
 
-// Reopen closes the replica and opens it again.
-func (g *Group) Reopen(reason string) {
-	if r, err := g.replica(); err == nil {
-		r.requestReopen(reason)
-	}
-}
-
 // View returns a consistent snapshot of the replica's state. The caller must close it soon.
 func (g *Group) View() *store.View { return g.o.State.View() }
 

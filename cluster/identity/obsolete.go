@@ -52,15 +52,3 @@ func (r *record) obsolescence() Obsolescence {
 	}
 	return r.Obsolete
 }
-
-// DuplicateOf returns the member that revealed that this directory duplicates a running node or cluster, or "".
-func (i *Identity) DuplicateOf() string {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.id.DuplicateOf
-}
-
-// MarkDuplicate is MarkObsolete with the cause SecondCluster.
-func (i *Identity) MarkDuplicate(member string) error {
-	return i.MarkObsolete(Obsolescence{SecondCluster, member})
-}

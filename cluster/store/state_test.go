@@ -262,3 +262,6 @@ func TestViewOfADroppedShardIsEmpty(t *testing.T) {
 		t.Errorf("the view of a dropped shard has applied %d, want 0", index)
 	}
 }
+
+// Chain returns the view's running digest.
+func (v *View) Chain() [32]byte { return v.head.Chain }

@@ -63,9 +63,6 @@ func (v *View) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 // Applied returns the view's applied index and term.
 func (v *View) Applied() (index, term uint64) { return v.head.Applied, v.head.Term }
 
-// Chain returns the view's running digest.
-func (v *View) Chain() [32]byte { return v.head.Chain }
-
 // header returns the header of the view's snapshot stream.
 func (v *View) header() stream.Header {
 	h := v.head

@@ -20,7 +20,7 @@ type checkCmd struct {
 
 // Run validates the configuration and prints one line for each error.
 func (c *checkCmd) Run(ctx context.Context, s streams) error {
-	result, err := node.CheckWith(ctx, node.CheckOptions{Path: c.Config, Node: c.Node, Force: c.Force, AllowDefects: c.Force, NoSecrets: c.NoSecrets}, s.Err)
+	result, err := node.Check(ctx, node.CheckOptions{Path: c.Config, Node: c.Node, Force: c.Force, AllowDefects: c.Force, NoSecrets: c.NoSecrets}, s.Err)
 	if !c.NoSecrets {
 		for _, note := range node.UpgradeNotes(c.Config, c.Node) {
 			fmt.Fprintln(s.Err, note)
@@ -85,7 +85,7 @@ func checkRelease(ctx context.Context, q pod.CheckRequest, w io.Writer) bool {
 // runCheck validates a file for another command, which has its own rules for the number of members.
 func runCheck(ctx context.Context, o node.CheckOptions, w io.Writer) (result node.CheckResult, ok bool) {
 	o.Force = true
-	result, err := node.CheckWith(ctx, o, w)
+	result, err := node.Check(ctx, o, w)
 	if err != nil && !errors.Is(err, node.ErrPrinted) {
 		fmt.Fprintln(w, err)
 	}

@@ -44,7 +44,7 @@ func (c *recoverCmd) Run(s streams) error {
 	}
 	repeated := r != nil
 	if err == nil && !repeated {
-		r, err = salvage.RecoverWith(f, salvage.Options{
+		r, err = salvage.Recover(f, salvage.Options{
 			Version: version(), Deliver: c.Deliver, SkipUnreadable: c.SkipUnreadable, IgnoreMissingKeys: c.IgnoreMissingKeys,
 			Progress: func(line string) { fmt.Fprintln(s.Err, line) },
 		})

@@ -125,6 +125,3 @@ func (cfg *Config) LoginFor(host string, port uint16) *Login {
 	}
 	return cfg.Login
 }
-
-// LoginAt is like LoginFor for a Config that was evaluated without Choice.Hosts, so that ports do not matter.
-func (cfg *Config) LoginAt(host string) *Login { return cfg.LoginFor(host, 0) }

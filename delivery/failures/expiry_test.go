@@ -36,7 +36,7 @@ func TestFailureKeepsItsAgeOnlyWhileItIsRetried(t *testing.T) {
 				if !x.keeps {
 					want = time.Now()
 				}
-				a.Failed(h, event.ErrorRefused, bad)
+				a.Failed("", h, event.ErrorRefused, bad)
 				if x.interval > 0 {
 					a.SetNextRetry([]Key{h}, time.Now().Add(x.interval), false)
 				}

@@ -185,13 +185,9 @@ func (t *Table) PastCutoff() map[string]event.ErrorKind {
 	return hosts
 }
 
-// Failed records a failure of key and queues it for broadcast.
-func (t *Table) Failed(key Key, kind event.ErrorKind, reply mail.Reply) {
-	t.FailedFrom("", key, kind, reply)
-}
-
-// FailedFrom is like Failed for an attempt from a configured source address, which other nodes may share.
-func (t *Table) FailedFrom(source string, key Key, kind event.ErrorKind, reply mail.Reply) {
+// Failed records a failure of key and queues it for broadcast. source is the configured source address of the
+// attempt, which other nodes may share, or "".
+func (t *Table) Failed(source string, key Key, kind event.ErrorKind, reply mail.Reply) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
@@ -265,11 +261,8 @@ func (t *Table) Get(key Key) (Failure, bool) {
 // Combined combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
 // if all are failing, and each failure was seen by this node or by two others. The result has the latest First and
 // the earliest Next.
-func (t *Table) Combined(keys []Key) (f Failure, ok bool) { return t.CombinedFrom("", keys) }
-
-// CombinedFrom is like Combined, but also counts the failures that any node saw from the same configured source
-// address.
-func (t *Table) CombinedFrom(source string, keys []Key) (f Failure, ok bool) {
+// A failure that any node saw from the same configured source address counts too.
+func (t *Table) Combined(source string, keys []Key) (f Failure, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()

@@ -116,7 +116,7 @@ func TestQuotaRuleExpiresLongUnreadMailbox(t *testing.T) {
 	full := mail.Reply{Code: 452, Enhanced: "4.2.2"}
 	day := 24 * time.Hour
 	res := transport.Result{Rcpts: make([]mail.Reply, 2), Finals: []mail.Reply{full, full}, Unread: []time.Duration{31 * day, 29 * day}}
-	v := JudgeWith([]uint32{0, 1}, res, nil, Cause{}, classifier())
+	v := Judge([]uint32{0, 1}, res, nil, Cause{}, classifier())
 	r.Schedule(attempt(message(event.ErrorNone, event.ErrorNone)), v, start)
 	if !v[0].Expired || v[0].Rule != "unread" || v[1].Expired || v[1].Rule != "others" {
 		t.Errorf("verdicts = %+v, want only the first expired, by rule unread", v)

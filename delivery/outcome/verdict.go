@@ -99,10 +99,10 @@ type Cause struct {
 // Classifier classifies a reply that caused an error of the given kind.
 type Classifier func(event.ErrorKind, mail.Reply) providers.Class
 
-// JudgeWith returns a verdict for each recipient of a transaction. res and err are the results of Conn.Send, and
-// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong. JudgeWith is the only
+// Judge returns a verdict for each recipient of a transaction. res and err are the results of Conn.Send, and
+// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong. Judge is the only
 // place where the replies of a transaction are classified.
-func JudgeWith(recipients []uint32, res transport.Result, err error, cause Cause, classify Classifier) []Verdict {
+func Judge(recipients []uint32, res transport.Result, err error, cause Cause, classify Classifier) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
 	if len(recipients) > 1 {
 		classify = memoize(classify)

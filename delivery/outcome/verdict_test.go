@@ -65,10 +65,10 @@ func TestJudge(t *testing.T) {
 		"strange reply":      {res: transport.Result{Mail: ok, Rcpts: two(mail.Reply{Code: 350}, ok), Data: goOn, Final: ok, Dot: true}, want: [2]Result{Deferred, Delivered}, kind: [2]event.ErrorKind{event.ErrorRecipient, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := JudgeWith([]uint32{3, 7}, c.res, c.err, c.cause, classifier())
+			got := Judge([]uint32{3, 7}, c.res, c.err, c.cause, classifier())
 			for i, v := range got {
 				if v.What != c.want[i] || v.Kind != c.kind[i] || v.Recipient != []uint32{3, 7}[i] {
-					t.Errorf("JudgeWith()[%d] = %+v, want result %v and kind %v", i, v, c.want[i], c.kind[i])
+					t.Errorf("Judge()[%d] = %+v, want result %v and kind %v", i, v, c.want[i], c.kind[i])
 				}
 			}
 		})

@@ -35,7 +35,7 @@ func siteWithEgress(t *testing.T, set *Set, s egress.Settings, x route.Target) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	return set.Site(x)
+	return set.Site(x, Origin{})
 }
 
 func TestOtherFamilyIsTriedOnlyAfterPreferredFails(t *testing.T) {
@@ -213,7 +213,7 @@ func TestEgressSettingsSeparateSites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := set.Site(leaving)
+		s := set.Site(leaving, Origin{})
 		sites[s] = true
 		conn, failure := s.Connect(t.Context(), nil)
 		if failure != nil {
@@ -308,7 +308,7 @@ func TestRefusedConnectionHasItsOwnErrorKind(t *testing.T) {
 		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 	}
 	set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: dial})
-	_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
+	_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{}).Connect(t.Context(), nil)
 	if failure == nil || failure.Kind != event.ErrorRefused {
 		t.Errorf("Connect() failure = %+v, want ErrorRefused", failure)
 	}

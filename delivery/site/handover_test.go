@@ -16,7 +16,7 @@ func TestConnectionsAreHandedOverOnceAfterARefusal(t *testing.T) {
 	for _, refused := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
-			s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+			s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 			s.AcquireSlot()
 			conn, _ := s.Connect(t.Context(), nil)
 			if refused {
@@ -37,7 +37,7 @@ func TestConnectionsAreHandedOverOnceAfterARefusal(t *testing.T) {
 
 func TestHandoverEndsOnlyABackoffForTooManyConnections(t *testing.T) {
 	for failure, want := range map[Failure]bool{tooManyConnections: true, {Kind: event.ErrorRefused}: false} {
-		s := newSet(&network{}).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s := newSet(&network{}).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		s.RecordConnectionFailure(failure)
 		s.TakeOverConnections()
 		if got := s.AcquireSlot(); got != want {
@@ -49,7 +49,7 @@ func TestHandoverEndsOnlyABackoffForTooManyConnections(t *testing.T) {
 func TestHandoverLetsTheConnectionLimitGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
-		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		conn, _ := s.Connect(t.Context(), nil)
 		defer conn.Leave(t.Context())
 		s.RecordConnectionFailure(tooManyConnections)

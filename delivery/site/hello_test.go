@@ -114,7 +114,7 @@ func TestUnansweredHelloIsRepeatedInSmallForm(t *testing.T) {
 				h := host(c.host, "192.0.2.1", 0)
 				h.Port = c.port
 				began := time.Now()
-				conn, failure := set.Site(target(c.mode, h)).Connect(t.Context(), nil)
+				conn, failure := set.Site(target(c.mode, h), Origin{}).Connect(t.Context(), nil)
 				if seen, took := f.takeHellos(), time.Since(began).Round(time.Second); seen != c.hellos || took != c.took {
 					t.Errorf("the hellos %q took %s, want %q and %s", seen, took, c.hellos, c.took)
 				}
@@ -143,7 +143,7 @@ func TestSmallHelloOffersTheSameVersionsAndCiphers(t *testing.T) {
 		}
 		for _, limit := range []int{9000, 1400} {
 			set, _ := (&firewall{how: "reset", limit: limit}).behind(server, roots, false)
-			conn, failure := set.Site(target(route.TLSVerify, host("right.example", "192.0.2.1", 0))).Connect(t.Context(), nil)
+			conn, failure := set.Site(target(route.TLSVerify, host("right.example", "192.0.2.1", 0)), Origin{}).Connect(t.Context(), nil)
 			if failure != nil {
 				t.Fatal(failure)
 			}
@@ -185,7 +185,7 @@ func TestSmallHelloIsRememberedAndLoggedOnce(t *testing.T) {
 			time.Sleep(step.wait)
 			synctest.Wait()
 			f.limit = step.limit
-			conn, failure := set.Site(to).Connect(t.Context(), nil)
+			conn, failure := set.Site(to, Origin{}).Connect(t.Context(), nil)
 			if failure != nil {
 				t.Fatal(failure)
 			}

@@ -15,7 +15,7 @@ func TestDestinationsAreFoundByKeyAndCurrentHosts(t *testing.T) {
 		for _, name := range names {
 			target.Hosts = append(target.Hosts, route.Host{Name: name})
 		}
-		set.Site(target)
+		set.Site(target, Origin{})
 	}
 	add("A", "Old.example", "backup.example")
 	add("A", "backup.example", "New.example")

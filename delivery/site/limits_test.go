@@ -67,7 +67,7 @@ func TestRulesAndPermitsLimitSites(t *testing.T) {
 		reach := func(key string) *Site {
 			dest := target(route.TLSOff, host("a", "192.0.2.1", 0))
 			dest.Key = key
-			return set.SiteFrom(dest, Origin{Router: "internet", Domain: key + ".example"})
+			return set.Site(dest, Origin{Router: "internet", Domain: key + ".example"})
 		}
 		other := reach("other")
 		for range 5 {
@@ -135,7 +135,7 @@ func TestSourceAddressAndSiteLimitsAreShared(t *testing.T) {
 	})
 	reach := func(key, from string) *Site {
 		w := &egress.Config{Key: " from=" + from, From4: netip.MustParseAddr(from)}
-		return set.Site(route.Target{Key: key + w.Key, Way: w})
+		return set.Site(route.Target{Key: key + w.Key, Way: w}, Origin{})
 	}
 	a1, b1, a2 := reach("a", "192.0.2.1"), reach("b", "192.0.2.1"), reach("a", "192.0.2.2")
 	if !a1.AcquireSlot() || !b1.AcquireSlot() || b1.AcquireSlot() || a1.AcquireSlot() {
@@ -164,7 +164,7 @@ func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
 		dest := target(route.TLSTry, host("a", "192.0.2.1", 0))
 		dest.Policy = new(tlspolicy.Checker).Policy(t.Context(), tlspolicy.Demand{Mode: tlspolicy.Try, Sender: sender})
 		dest.Key = "big" + dest.Policy.Class([]string{"a"})
-		s := set.SiteFrom(dest, Origin{})
+		s := set.Site(dest, Origin{})
 		for s.AcquireSlot() {
 			started++
 		}
@@ -178,7 +178,7 @@ func TestCanceledAwaitReleasesItsReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := New(Options{})
 		set.SetRules(func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 10}, nil })
-		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		s.ReserveRate(1, time.Hour)
 		before := s.Status().Used[0].Wait
 		ctx, cancel := context.WithCancel(t.Context())

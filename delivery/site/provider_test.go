@@ -10,7 +10,7 @@ import (
 // A few delayed messages do not show that a provider would accept more.
 func TestLimitsAreTightOnlyWhenUsed(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	s := New(Options{Now: func() time.Time { return now }}).Site(route.Target{Key: "a", Hosts: []route.Host{{Name: "mta5.am0.yahoodns.net"}}})
+	s := New(Options{Now: func() time.Time { return now }}).Site(route.Target{Key: "a", Hosts: []route.Host{{Name: "mta5.am0.yahoodns.net"}}}, Origin{})
 	s.CountAccepted(time.Minute)
 	for _, c := range []struct {
 		messages     int

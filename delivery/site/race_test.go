@@ -23,7 +23,7 @@ func TestSocketDeadlineCountsAsConnectTimeout(t *testing.T) {
 	}
 	set := New(Options{Dial: dial, ConnectTimeout: time.Millisecond})
 	for range 20 {
-		_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
+		_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{}).Connect(t.Context(), nil)
 		if failure == nil || failure.Kind != event.ErrorConnectTimeout {
 			t.Fatalf("Connect() = %+v, want a connect timeout", failure)
 		}

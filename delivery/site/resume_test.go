@@ -30,7 +30,7 @@ func TestTLSSessionsAreResumedPerSite(t *testing.T) {
 		t.Helper()
 		dest := target(mode, route.Host{Name: "localhost", Addr: address.Addr(), Port: address.Port()})
 		dest.Key, dest.Way = place, egressSettings
-		conn, failure := set.Site(dest).Connect(t.Context(), nil)
+		conn, failure := set.Site(dest, Origin{}).Connect(t.Context(), nil)
 		if failure != nil {
 			t.Fatalf("Connect() failed: %+v", failure)
 		}

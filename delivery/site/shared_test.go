@@ -71,7 +71,7 @@ func (w *town) add(name string) {
 		return &w.rule, nil
 	})
 	n.sites = sites
-	n.site = sites.Site(route.Target{Key: "big", Named: true, Hosts: []route.Host{{Name: "mx", Addr: netip.MustParseAddr("192.0.2.1")}}})
+	n.site = sites.Site(route.Target{Key: "big", Named: true, Hosts: []route.Host{{Name: "mx", Addr: netip.MustParseAddr("192.0.2.1")}}}, site.Origin{})
 	n.window = window.New(window.Limits{
 		Jobs: 4000, Connections: 100, Pressed: func() bool { return false },
 	}, time.Now)
@@ -130,7 +130,7 @@ func (n *node) deliver() {
 func (n *node) work(l *window.DestinationQueue) {
 	var wait time.Duration
 	for connected := false; ; {
-		j := n.window.Next(l, wait)
+		j := n.window.Next(l, wait, func() bool { return false })
 		if j != nil && !l.Site.AwaitRate(n.town.ctx, 1, 2*time.Second) {
 			n.window.Requeue(j)
 			j = nil

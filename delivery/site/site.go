@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"quorumta/delivery/egress"
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
@@ -65,8 +63,6 @@ type Options struct {
 	Dial egress.Dialer
 	// Now defaults to time.Now.
 	Now func() time.Time
-	// Tracer is ignored. The connect and tls spans are children of the caller's span, so a probe has none.
-	Tracer trace.Tracer
 }
 
 func (o Options) withDefaults() Options {
@@ -151,10 +147,7 @@ type Set struct {
 }
 
 // New returns an empty Set.
-func New(o Options) *Set { return newWithProfiles(o, providers.Default()) }
-
-// newWithProfiles returns an empty Set with the given provider profiles.
-func newWithProfiles(o Options, known *providers.Table) *Set {
+func New(o Options) *Set {
 	o = o.withDefaults()
 	s := &Set{
 		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions), systemRoots: new(textfile.SystemRoots),
@@ -163,7 +156,7 @@ func newWithProfiles(o Options, known *providers.Table) *Set {
 	s.delegations = &delegation.Table{Now: o.Now, Log: slog.Default(), At: s.causesAt, All: s.allCauses}
 	s.watch = s.signalBreakerOpened
 	s.SetTransports(nil)
-	s.rules.Store(&rules{known: known, generation: 1})
+	s.rules.Store(&rules{known: providers.Default(), generation: 1})
 	return s
 }
 
@@ -200,10 +193,8 @@ type Origin struct{ Router, Domain string }
 
 // Site returns the destination for t, creating it if necessary, and updates its hosts because addresses
 // change.
-func (s *Set) Site(t route.Target) *Site { return s.SiteFrom(t, Origin{}) }
-
-// SiteFrom is like Site and also passes the origin to the limit rules.
-func (s *Set) SiteFrom(t route.Target, origin Origin) *Site {
+// origin is passed to the limit rules.
+func (s *Set) Site(t route.Target, origin Origin) *Site {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := s.findLocked(t.Key)

@@ -98,7 +98,7 @@ func TestHostGroupsAreTriedInOrder(t *testing.T) {
 			"192.0.2.4": healthy(),
 		}}
 		s := newSet(n).Site(target(route.TLSOff,
-			host("a", "192.0.2.1", 0), host("b", "192.0.2.2", 1), host("c", "192.0.2.3", 2), host("d", "192.0.2.4", 3)))
+			host("a", "192.0.2.1", 0), host("b", "192.0.2.2", 1), host("c", "192.0.2.3", 2), host("d", "192.0.2.4", 3)), Origin{})
 		conn, failure := s.Connect(t.Context(), nil)
 		if failure != nil || conn.Peer().Host != "d" {
 			t.Fatalf("Connect() = %+v, %+v, want host d", conn, failure)
@@ -134,7 +134,7 @@ func TestFileDescriptorShortageDoesNotPenalizeHost(t *testing.T) {
 			}
 			return n.dial(ctx, addr)
 		}
-		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		if _, failure := s.Connect(t.Context(), nil); failure == nil || failure.Kind != event.ErrorRouting {
 			t.Errorf("Connect() failure = %+v, want ErrorRouting", failure)
 		}
@@ -152,7 +152,7 @@ func TestFileDescriptorShortageDoesNotPenalizeHost(t *testing.T) {
 
 func TestEqualHostsShareTheWork(t *testing.T) {
 	n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy(), "192.0.2.2": healthy()}}
-	s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0), host("b", "192.0.2.2", 0)))
+	s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0), host("b", "192.0.2.2", 0)), Origin{})
 	seen := map[string]int{}
 	for range 60 {
 		conn, failure := s.Connect(t.Context(), nil)
@@ -178,7 +178,7 @@ func TestHappyEyeballs(t *testing.T) {
 			if c.v6 {
 				n.hosts["2001:db8::1"] = nil
 			}
-			s := newSet(n).Site(target(route.TLSOff, host("a", "2001:db8::1", 0), host("a", "192.0.2.1", 0)))
+			s := newSet(n).Site(target(route.TLSOff, host("a", "2001:db8::1", 0), host("a", "192.0.2.1", 0)), Origin{})
 			conn, failure := s.Connect(t.Context(), nil)
 			if failure != nil {
 				t.Fatal(failure)
@@ -196,12 +196,12 @@ func TestSilentHostTimesOut(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.2": func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }}}
 		set := newSet(n)
 		start := time.Now()
-		_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
+		_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{}).Connect(t.Context(), nil)
 		if failure == nil || failure.Kind != event.ErrorConnectTimeout || time.Since(start) != 30*time.Second {
 			t.Errorf("Connect() = %+v after %v, want a connect timeout after 30s", failure, time.Since(start))
 		}
 		start = time.Now()
-		_, failure = set.Site(target(route.TLSOff, host("b", "192.0.2.2", 0))).Connect(t.Context(), nil)
+		_, failure = set.Site(target(route.TLSOff, host("b", "192.0.2.2", 0)), Origin{}).Connect(t.Context(), nil)
 		if failure == nil || failure.Kind != event.ErrorTimeout || time.Since(start) != 5*time.Minute {
 			t.Errorf("Connect() = %+v after %v, want a greeting timeout after 5m", failure, time.Since(start))
 		}
@@ -213,7 +213,7 @@ func TestOnlyOpportunisticTLSFallsBackToPlaintext(t *testing.T) {
 	broken := scriptedServer("220 hi", "250-them\r\n250 STARTTLS")
 	for mode, succeeds := range map[route.TLSMode]bool{route.TLSTry: true, route.TLSRequire: false, route.TLSVerify: false, route.TLSOff: true} {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": broken}}
-		s := newSet(n).Site(target(mode, host("a", "192.0.2.1", 0)))
+		s := newSet(n).Site(target(mode, host("a", "192.0.2.1", 0)), Origin{})
 		for range 2 {
 			conn, failure := s.Connect(t.Context(), nil)
 			if (failure == nil) != succeeds || failure != nil && failure.Kind != event.ErrorTLS {
@@ -228,7 +228,7 @@ func TestOnlyOpportunisticTLSFallsBackToPlaintext(t *testing.T) {
 		}
 	}
 	n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
-	_, failure := newSet(n).Site(target(route.TLSRequire, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
+	_, failure := newSet(n).Site(target(route.TLSRequire, host("a", "192.0.2.1", 0)), Origin{}).Connect(t.Context(), nil)
 	if failure == nil || failure.Kind != event.ErrorTLSRequired {
 		t.Errorf("Connect() without STARTTLS = %+v, want ErrorTLSRequired", failure)
 	}
@@ -237,7 +237,7 @@ func TestOnlyOpportunisticTLSFallsBackToPlaintext(t *testing.T) {
 func TestFailingSiteBacksOffAndIsProbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": nil}}
-		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		for range 5 {
 			if !s.AcquireSlot() {
 				t.Fatal("AcquireSlot() = false, want 5 connections for a new destination")
@@ -294,7 +294,7 @@ func TestFailingSiteBacksOffAndIsProbed(t *testing.T) {
 func TestRefusedExtraConnectionLowersLimitWithoutBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
-		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		s.AcquireSlot()
 		conn, _ := s.Connect(t.Context(), nil)
 		s.AcquireSlot()
@@ -322,7 +322,7 @@ func TestRefusedExtraConnectionLowersLimitWithoutBackoff(t *testing.T) {
 func TestOutageDoesNotLowerConnectionLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
-		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		conn, _ := s.Connect(t.Context(), nil)
 		s.RecordConnectionFailure(Failure{Kind: event.ErrorRefused})
 		conn.Leave(t.Context())
@@ -343,7 +343,7 @@ func TestConnectionLimitGrowsWithSuccess(t *testing.T) {
 	for named, want := range map[bool]int{false: 20, true: 60} {
 		dest := target(route.TLSOff, host("a", "192.0.2.1", 0))
 		dest.Named = named
-		s := newSet(&network{}).Site(dest)
+		s := newSet(&network{}).Site(dest, Origin{})
 		for range 100 {
 			s.RecordSuccess()
 		}
@@ -360,7 +360,7 @@ func TestConnectionLimitGrowsWithSuccess(t *testing.T) {
 func TestSetEvictsSitesBeyondLimit(t *testing.T) {
 	set := newSet(&network{})
 	for i := range 3 * maxSites {
-		set.Site(route.Target{Key: fmt.Sprint(i)})
+		set.Site(route.Target{Key: fmt.Sprint(i)}, Origin{})
 	}
 	if len(set.sites) > maxSites {
 		t.Errorf("the Set has %d sites, want at most maxSites", len(set.sites))
@@ -372,11 +372,11 @@ func TestFrequentlyUsedSiteSurvivesEviction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := newSet(&network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}})
 		for i := range 2 * maxSites {
-			set.Site(route.Target{Key: fmt.Sprint(i)})
+			set.Site(route.Target{Key: fmt.Sprint(i)}, Origin{})
 			if i%100 > 0 {
 				continue
 			}
-			s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+			s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 			if i > 1000 && !s.Reached() {
 				t.Fatalf("the destination was evicted after %d others", i)
 			}
@@ -393,7 +393,7 @@ func TestFrequentlyUsedSiteSurvivesEviction(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		for i := range 2 * maxSites {
-			set.Site(route.Target{Key: fmt.Sprint("other", i)})
+			set.Site(route.Target{Key: fmt.Sprint("other", i)}, Origin{})
 		}
 		if set.sites["test"] != nil {
 			t.Error("the destination was not evicted after an hour without use")

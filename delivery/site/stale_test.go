@@ -10,7 +10,7 @@ import (
 )
 
 func TestStaleReadsOneRecipientUntilTheMailIsGone(t *testing.T) {
-	s := New(Options{}).Site(route.Target{Key: "mx"})
+	s := New(Options{}).Site(route.Target{Key: "mx"}, Origin{})
 	for i := range 100 {
 		s.RecordFailure(queuedFor(fmt.Sprint(i)), 0, Undelivered{})
 	}

@@ -21,7 +21,7 @@ func queuedFor(local string) *state.Message {
 }
 
 func TestUndeliveredRecipientsAreCountedUntilADelivery(t *testing.T) {
-	s := newSet(&network{}).Site(target(route.TLSTry))
+	s := newSet(&network{}).Site(target(route.TLSTry), Origin{})
 	unknown := Undelivered{Permanent: true, Mailbox: true, Why: Failure{Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Enhanced: "5.1.1"}}}
 	blocked := Undelivered{Permanent: true, Why: Failure{Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1"}}}
 	for _, u := range []Undelivered{unknown, unknown, unknown, blocked, blocked} {
@@ -64,7 +64,7 @@ func TestFailureIsStaleOnceItsCauseHasGone(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			set, m := newSet(&network{}), queuedFor("ann")
-			s := set.Site(target(route.TLSTry))
+			s := set.Site(target(route.TLSTry), Origin{})
 			x.failure.Why = refused
 			s.RecordFailure(m, 0, x.failure)
 			x.then(set, m)

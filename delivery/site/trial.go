@@ -43,11 +43,12 @@ type Trial struct {
 func (s *Set) NewTrial(t route.Target) *Trial {
 	o := s.o
 	o.Permit = nil
-	private := newWithProfiles(o, s.ProviderProfiles())
+	private := New(o)
+	private.rules.Store(&rules{known: s.ProviderProfiles(), generation: 1})
 	private.parent = s
 	private.systemRoots = s.systemRoots
 	private.SetTransports(*s.transports.Load())
-	private.trial = &Trial{Site: private.Site(t), Login: func(_ sasl.Login, send func() error) error { return send() }}
+	private.trial = &Trial{Site: private.Site(t, Origin{}), Login: func(_ sasl.Login, send func() error) error { return send() }}
 	return private.trial
 }
 

@@ -196,7 +196,7 @@ func TestSourceAddressesTakeTurnsAtDestination(t *testing.T) {
 	for _, rule := range []limit.Rule{{Connections: 1}, {MessagesPerMinute: 120}} {
 		withTurns(t, 1, rule, func(w *turns) {
 			way := &egress.Config{Key: " from=192.0.2.9", From4: netip.MustParseAddr("192.0.2.9")}
-			other := w.nodes[0].sites.Site(route.Target{Key: "big" + way.Key, Way: way})
+			other := w.nodes[0].sites.Site(route.Target{Key: "big" + way.Key, Way: way}, site.Origin{})
 			w.queue(0, 1000, news)
 			time.Sleep(3 * time.Second)
 			start := time.Now()

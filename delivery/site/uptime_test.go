@@ -35,7 +35,7 @@ func TestIdleSiteKeepsNoReplacedConfiguration(t *testing.T) {
 		return &limit.Rule{Connections: 1}, nil
 	})
 	settings := &egress.Settings{Helo: text, Logins: []egress.Login{{If: condition}}}
-	set.Site(route.Target{Key: "idle", Way: &egress.Config{Settings: settings, Login: &settings.Logins[0]}})
+	set.Site(route.Target{Key: "idle", Way: &egress.Config{Settings: settings, Login: &settings.Logins[0]}}, Origin{})
 	set.SetRules(nil)
 	set.SetProviderProfiles(providers.Default())
 	runtime.GC()
@@ -49,12 +49,12 @@ func TestEvictionKeepsWaitingMailAndRateWindows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := newSet(&network{})
 		limitAll(set, limit.Rule{MessagesPerHour: 1})
-		used := set.Site(route.Target{Key: "used"})
+		used := set.Site(route.Target{Key: "used"}, Origin{})
 		used.AcquireSlot()
 		used.ReserveRate(1, 0)
 		used.ReleaseSlot()
 		for i := range maxSites + 10 {
-			set.Site(route.Target{Key: fmt.Sprint(i)}).SetDemand(permits.Demand{Waiting: true})
+			set.Site(route.Target{Key: fmt.Sprint(i)}, Origin{}).SetDemand(permits.Demand{Waiting: true})
 		}
 		if len(set.sites) != maxSites+10 {
 			t.Errorf("%d destinations, want the %d with waiting mail", len(set.sites), maxSites+10)
@@ -63,7 +63,7 @@ func TestEvictionKeepsWaitingMailAndRateWindows(t *testing.T) {
 			s.SetDemand(permits.Demand{})
 		}
 		time.Sleep(evictionInterval)
-		if set.Site(route.Target{Key: "used"}).AcquireSlot() {
+		if set.Site(route.Target{Key: "used"}, Origin{}).AcquireSlot() {
 			t.Error("the eviction has reset a rate limit")
 		}
 		if len(set.sites) != 1 || len(set.limiters) != 1 {
@@ -88,7 +88,7 @@ func TestStatusAsksForNoShare(t *testing.T) {
 		p := &watchedPermit{Permit: permits.New(permits.Options{Now: time.Now}).Permit("site", 0)}
 		set := New(Options{Permit: func(string, int) Permit { return p }})
 		limitAll(set, limit.Rule{MessagesPerMinute: 60})
-		s := set.Site(route.Target{Key: "site"})
+		s := set.Site(route.Target{Key: "site"}, Origin{})
 		if !s.Status().Shared || p.requests != 0 {
 			t.Errorf("Status() has made %d requests", p.requests)
 		}
@@ -110,7 +110,7 @@ func TestSuccessfulTrialEndsOnlyTheOutageThatItDisproves(t *testing.T) {
 			case "other destination":
 				failing.Key += " from=192.0.2.9"
 			}
-			s := set.Site(failing)
+			s := set.Site(failing, Origin{})
 			s.SetBroken(name == "breaks off transactions")
 			s.RecordConnectionFailure(Failure{Kind: event.ErrorLost})
 			conn, failure := set.NewTrial(tried).Connect(t.Context(), nil, loginbudget.Purpose{})

@@ -136,7 +136,7 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 		return false, err
 	}
 	defer func() { <-s.slots }()
-	destination := h.o.Sites.Site(target)
+	destination := h.o.Sites.Site(target, site.Origin{})
 	reply, failure := destination.VerifyRecipient(ctx, f.Rcpt)
 	if failure != nil {
 		err := fmt.Errorf("cannot query %s to verify <%s>: %s", failure.Host, f.Rcpt, failure.Reply)

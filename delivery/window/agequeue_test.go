@@ -39,7 +39,7 @@ func TestNewMailTakesTurnsWithBacklog(t *testing.T) {
 func testBacklog(t *testing.T, many int, backlog string) {
 	l, d := newLanes(400), &door{shut: backlog != "put off"}
 	l.sites.SetTransports(map[string]site.Transport{"door": {Local: d}})
-	s := l.sites.Site(route.Target{Key: "away", Transport: "door"})
+	s := l.sites.Site(route.Target{Key: "away", Transport: "door"}, site.Origin{})
 	connect := func() {
 		if _, failure := s.Connect(t.Context(), nil); failure != nil {
 			s.RecordConnectionFailure(*failure)
@@ -78,7 +78,7 @@ func testBacklog(t *testing.T, many int, backlog string) {
 	}
 	first := ""
 	for range 12 {
-		first += string(l.Next(l.destQueues["away"], 0).ID) + " "
+		first += string(l.Next(l.destQueues["away"], 0, func() bool { return false }).ID) + " "
 	}
 	want := "new0 new1 new2 new3 new4 new5 new6 old0 new7 new8 new9 old1 "
 	if backlog == "since the last look" { // it may have arrived after the host recovered

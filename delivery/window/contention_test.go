@@ -27,13 +27,13 @@ func TestIdleConnectionClosesWhenOthersWait(t *testing.T) {
 			t.Fatalf("started %d workers with load %+v, want 407 and 600 waiting", len(started), l.Load())
 		}
 		idle := func(lane *DestinationQueue) time.Duration {
-			j := l.Next(lane, 0)
+			j := l.Next(lane, 0, func() bool { return false })
 			if j == nil {
 				t.Fatal("Next() = nil, want a job")
 			}
 			l.Done(j, time.Time{})
 			since := time.Now()
-			if l.Next(lane, 2*time.Second) != nil {
+			if l.Next(lane, 2*time.Second, func() bool { return false }) != nil {
 				t.Error("Next() returned a job from an empty queue")
 			}
 			lane.Site.ReleaseSlot()
@@ -65,7 +65,7 @@ func (open) Open(context.Context) (transport.Conn, error) { return nil, nil }
 func TestUnreachedSitesLeaveConnectionsForOthers(t *testing.T) {
 	l := newLanes(100_000)
 	l.sites.SetTransports(map[string]site.Transport{"here": {Local: open{}}})
-	healthy := l.sites.Site(route.Target{Key: "well", Transport: "here"})
+	healthy := l.sites.Site(route.Target{Key: "well", Transport: "here"}, site.Origin{})
 	if _, failure := healthy.Connect(t.Context(), nil); failure != nil {
 		t.Fatal(failure)
 	}

@@ -40,7 +40,7 @@ func (l lanes) offer(id string, j Job) {
 // serve finishes the next n jobs of the destination "busy" and returns them.
 func (l lanes) serve(n int) (jobs []*Job) {
 	for range n {
-		j := l.Next(l.destQueues["busy"], 0)
+		j := l.Next(l.destQueues["busy"], 0, func() bool { return false })
 		jobs = append(jobs, j)
 		l.Done(j, time.Time{})
 	}
@@ -127,7 +127,7 @@ func TestReturnedJobKeepsItsTurn(t *testing.T) {
 			if l.serve(1)[0].ID[0] == 'b' {
 				got++
 			}
-			l.Requeue(l.Next(l.destQueues["busy"], 0))
+			l.Requeue(l.Next(l.destQueues["busy"], 0, func() bool { return false }))
 		}
 		if got != c.want {
 			t.Errorf("%s: got %d of 32 turns, want %d", name, got, c.want)

@@ -76,7 +76,7 @@ func TestUrgentMailDisplacesOtherMailWhenFull(t *testing.T) {
 		t.Errorf("got %d jobs, want %d as before", got, before)
 	}
 	lane := l.destQueues["dead"]
-	if j := l.Next(lane, 0); j == nil || j.Key != k {
+	if j := l.Next(lane, 0, func() bool { return false }); j == nil || j.Key != k {
 		t.Errorf("Next() = %+v, want the urgent message", j)
 	}
 	known := 0

@@ -15,8 +15,6 @@ type Limits struct {
 	Jobs int
 	// Connections is the maximum number of workers across all queues.
 	Connections int
-	// Patience is how long Impatient lets a job wait for a failing destination.
-	Patience time.Duration
 	// Pressed reports memory pressure, which reduces the workers to an eighth. It is called often, with the
 	// window's lock held.
 	Pressed func() bool
@@ -254,13 +252,9 @@ func (w *Window) contendedLocked() bool {
 
 // Next returns the queue's next job. It waits up to wait for one, unless other queues need the worker's slot. It
 // returns nil if the worker should exit.
-func (w *Window) Next(dq *DestinationQueue, wait time.Duration) *Job {
-	return w.NextUnless(dq, wait, func() bool { return false })
-}
-
-// NextUnless is like Next but does not wait if ready reports a job claimed ahead. ready is called with the
-// window's lock held, so no Wake is missed.
-func (w *Window) NextUnless(dq *DestinationQueue, wait time.Duration, ready func() bool) *Job {
+// It does not wait if ready reports a job claimed ahead. ready is called with the window's lock held, so no Wake is
+// missed.
+func (w *Window) Next(dq *DestinationQueue, wait time.Duration, ready func() bool) *Job {
 	w.mu.Lock()
 	dq.queue.setRecoveryTime(dq.Site.RecoveredAt())
 	j := dq.queue.pop()

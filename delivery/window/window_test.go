@@ -72,7 +72,7 @@ func newLanes(jobs int) lanes {
 }
 
 func (l lanes) site(name string) *site.Site {
-	return l.sites.Site(route.Target{Key: name, Hosts: []route.Host{{Name: name, Addr: netip.MustParseAddr("192.0.2.1")}}})
+	return l.sites.Site(route.Target{Key: name, Hosts: []route.Host{{Name: name, Addr: netip.MustParseAddr("192.0.2.1")}}}, site.Origin{})
 }
 
 // put admits a message with one job.
@@ -109,7 +109,7 @@ func TestOneSiteCannotFillActiveQueue(t *testing.T) {
 	_, next := l.Sweeps()
 	lane := l.destQueues["dead"]
 	for lane.queue.len() > 0 {
-		l.Done(l.Next(lane, 0), time.Time{})
+		l.Done(l.Next(lane, 0, func() bool { return false }), time.Time{})
 	}
 	if requests, _ := l.Sweeps(); requests != 1 {
 		t.Errorf("got %d sweep requests after the lane drained, want 1", requests)
@@ -143,21 +143,21 @@ func TestIdleWorkerGetsNextJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(100_000)
 		j, _ := l.put("1", "x")
-		if l.Next(j.Lane, 0) != j {
+		if l.Next(j.Lane, 0, func() bool { return false }) != j {
 			t.Fatal("Next() did not return the queued job")
 		}
 		got := make(chan *Job, 1)
-		go func() { got <- l.Next(j.Lane, time.Second) }()
+		go func() { got <- l.Next(j.Lane, time.Second, func() bool { return false }) }()
 		synctest.Wait()
 		second, start := l.put("2", "x")
 		if start || <-got != second {
 			t.Error("the new job did not go to the idle worker")
 		}
 		startTime := time.Now()
-		if l.Next(j.Lane, time.Second) != nil || time.Since(startTime) != time.Second {
+		if l.Next(j.Lane, time.Second, func() bool { return false }) != nil || time.Since(startTime) != time.Second {
 			t.Error("Next() did not return nil after exactly its timeout")
 		}
-		go func() { got <- l.Next(j.Lane, time.Hour) }()
+		go func() { got <- l.Next(j.Lane, time.Hour, func() bool { return false }) }()
 		synctest.Wait()
 		l.Close()
 		if <-got != nil {
@@ -171,7 +171,7 @@ func TestLeaveDropsJobsOfEndedTerm(t *testing.T) {
 	l := newLanes(100_000)
 	j, _ := l.put("1", "x")
 	l.put("2", "x")
-	if l.Next(j.Lane, 0) == nil {
+	if l.Next(j.Lane, 0, func() bool { return false }) == nil {
 		t.Fatal("Next() = nil, want a job")
 	}
 	old := l.o

@@ -200,7 +200,7 @@ func (a *Attempt) beginClaim() {
 		return
 	}
 	_, a.claimSpan = a.ChildSpan(a.pool.o.Records, "queue.claim")
-	a.claiming, a.claimErr = a.leader.BeginDelegated(a.Message.Accepted.ID, a.recipients, a.delegated)
+	a.claiming, a.claimErr = a.leader.BeginClaim(a.Message.Accepted.ID, a.recipients, a.delegated)
 	if a.claimErr != nil {
 		tracing.End(a.claimSpan, a.claimErr)
 	}

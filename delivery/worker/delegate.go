@@ -9,6 +9,7 @@ import (
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
+	"quorumta/delivery/site"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/window"
 	"quorumta/internal/security/tlspolicy"
@@ -45,7 +46,7 @@ func (p *Pool) Delegate(j window.Job, t *Ticket) {
 	j.Ticket = t
 	j.Plan = nil
 	j.WaysOut = nil
-	destQueue := p.delegationQueues.Site(route.Target{Key: "delegated " + t.Cause.Key + " " + t.Cause.Domain})
+	destQueue := p.delegationQueues.Site(route.Target{Key: "delegated " + t.Cause.Key + " " + t.Cause.Domain}, site.Origin{})
 	if p.o.Window.Add(&j, destQueue) {
 		p.Start(j.Lane)
 	}

@@ -55,9 +55,9 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 		case retry.Host:
 			for _, key := range a.failed {
 				known.RecordRetry(key, deferredFor)
-				known.FailedFrom(a.egressSettings.Origin(), key, v.Kind, v.Reply)
+				known.Failed(a.egressSettings.Origin(), key, v.Kind, v.Reply)
 				if name, ok := key.HostName(); ok {
-					known.Failed(failures.Name(name), v.Kind, v.Reply)
+					known.Failed("", failures.Name(name), v.Kind, v.Reply)
 				}
 			}
 			a.failed = nil // record each host only once
@@ -65,7 +65,7 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 			if v.Kind != event.ErrorRouting && v.AboutAddress() { // a DNS failure is not specific to the address
 				key := failures.Recipient(r, a.Message, v.Recipient)
 				known.RecordRetry(key, deferredFor)
-				known.Failed(key, v.Kind, v.Reply)
+				known.Failed("", key, v.Kind, v.Reply)
 			}
 		}
 	}
@@ -82,7 +82,7 @@ func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Ti
 		switch class {
 		case retry.Host:
 			if !a.ownRetryTime {
-				f, _ = a.pool.o.Failures.CombinedFrom(a.egressSettings.Origin(), failures.Hosts(a.hosts))
+				f, _ = a.pool.o.Failures.Combined(a.egressSettings.Origin(), failures.Hosts(a.hosts))
 			}
 		case retry.Address:
 			f, _ = a.pool.o.Failures.Get(failures.Recipient(r, a.Message, n))

@@ -149,7 +149,7 @@ func (q *prefetchQueue) adjustDepth(highLatency, waited bool) {
 func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
 	t, ok = w.prefetch.take()
 	if !ok {
-		t.job = w.o.Window.NextUnless(w.destQueue, wait, w.prefetch.hasReady)
+		t.job = w.o.Window.Next(w.destQueue, wait, w.prefetch.hasReady)
 		if t.job == nil { // another worker may have claimed one ahead in the meantime
 			return w.prefetch.take()
 		}

@@ -45,7 +45,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	if isLocalError(x.err) && !x.result.Dot {
 		cause = localCause(x.err)
 	}
-	x.verdicts = outcome.JudgeWith(a.recipients, x.result, x.err, cause, s.Classify)
+	x.verdicts = outcome.Judge(a.recipients, x.result, x.err, cause, s.Classify)
 	explained := x.err != nil && x.blameMailbox(s)
 	if a.unsent {
 		w.attributeToNode(a, x.verdicts)

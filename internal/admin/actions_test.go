@@ -28,7 +28,7 @@ func summarize(d api.Done) string {
 func TestResultsAndDryRuns(t *testing.T) {
 	h := open(t)
 	s := h.withAudit()
-	client, ctx := s.ClientFor("ann", cluster.RoleOperator), t.Context()
+	client, ctx := s.ClientFor("ann", api.Permissions{Role: string(cluster.RoleOperator)}), t.Context()
 	one, two := h.submit(t, "one.example"), h.submit(t, "two.example")
 	steps := []struct {
 		action    api.Action

@@ -95,7 +95,9 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 			h.server.records.Stats.OnApplied(shard, index, records, changes)
 		}
 	}
-	h.queue = queue.New(node, queue.Options{Log: log, History: time.Hour, IndexDir: t.TempDir(), KeepContent: keepContent, KeepUndelivered: time.Hour, Folded: folded})
+	h.queue = queue.New(node, queue.Options{Log: log, Retention: func() queue.Retention {
+		return queue.Retention{History: time.Hour, Content: keepContent, Undelivered: time.Hour}
+	}, IndexDir: t.TempDir(), Folded: folded})
 	s := NewServer(node, h.queue, func() { h.drained <- struct{}{} })
 	h.server = s
 	s.Bounce(func(_ context.Context, id mail.MessageID, _ []uint32, _, _ string) error { return h.bounce(id) })

@@ -15,7 +15,7 @@ func TestBulkActionsOfTeams(t *testing.T) {
 	h.addMail(t, "shop")
 	h.addMail(t, "rival")
 	team := func(applications ...string) *api.Client {
-		return h.server.ClientWith("ann", api.Permissions{Operate: applications})
+		return h.server.ClientFor("ann", api.Permissions{Operate: applications})
 	}
 	shop, rival, both := team("shop"), team("rival"), team("rival", "shop")
 	const typo, foreign = "no queued or recent mail has the application shpo", " is not one of the applications"

@@ -180,7 +180,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 	t := s.newTally(ctx, q.DryRun)
 	t.listIDs = q.ListIDs || !q.DryRun // for the audit record
 	var optedOut optOutList
-	err = s.queue.ResendAllExcept(ctx, r, optOuts, func(e queue.ResendEffect) {
+	err = s.queue.ResendAll(ctx, r, optOuts, func(e queue.ResendEffect) {
 		optedOut.add(e.OptedOut...)
 		if e.Unknown || e.Skipped != "" {
 			t.add(e.Effect)

@@ -57,12 +57,7 @@ func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.WebLink, error
 
 // ClientFor returns an in-process client for a user who authenticated elsewhere, such as in the web UI. Its requests
 // are authorized, logged and audited like any others. It cannot follow events. Call SetLogger first.
-func (s *Server) ClientFor(name string, role cluster.Role) *api.Client {
-	return s.ClientWith(name, api.Permissions{Role: string(role)})
-}
-
-// ClientWith is like ClientFor, for a user who may be limited to some applications.
-func (s *Server) ClientWith(name string, p api.Permissions) *api.Client {
+func (s *Server) ClientFor(name string, p api.Permissions) *api.Client {
 	s.ui.once.Do(func() { s.ui.handler = s.authorize(s.Handler(), nil) })
 	return api.NewInProcessClient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.ui.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, caller{name, p})))

@@ -180,7 +180,7 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 		t.Error("Count succeeded after access was revoked")
 	}
 	secret, _ := token.NewAccess()
-	if role, _ := h.node.RoleOfToken(secret); role != "" {
-		t.Errorf("RoleOfToken(unissued token) = %q, want no role", role)
+	if role := h.node.AccessOfToken(secret).Role; role != "" {
+		t.Errorf("AccessOfToken(unissued token) = %q, want no role", role)
 	}
 }

@@ -112,7 +112,7 @@ func TestReleaseKeepsQuarantine(t *testing.T) {
 	h := open(t)
 	p := api.Permissions{Operate: []string{"shop", "payroll"}}
 	p.Allow([]string{api.ReleaseQuarantine}, []string{"shop"})
-	team := h.server.ClientWith("ann", p)
+	team := h.server.ClientFor("ann", p)
 	shop, payroll := h.submitToTwo(t, "shop", true), h.submitToTwo(t, "payroll", true)
 	for _, q := range []api.ActionRequest{{All: true}, {ID: payroll}} {
 		for _, q.Action = range []api.Action{api.ActionHold, api.ActionRelease} {

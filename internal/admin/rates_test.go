@@ -27,7 +27,7 @@ func TestOnlyAdminsListTheNamesOfFailedLogins(t *testing.T) {
 		{cluster.RoleOperator, "", []string{"ann", "192.0.2.1", "2001:db8::/64", hiddenName}},
 		{cluster.RoleViewer, "typed", []string{"typed"}},
 	} {
-		list, err := s.ClientFor("lena", c.role).Rates(t.Context(), api.RatesRequest{Key: c.key})
+		list, err := s.ClientFor("lena", api.Permissions{Role: string(c.role)}).Rates(t.Context(), api.RatesRequest{Key: c.key})
 		if err != nil {
 			t.Fatal(err)
 		}

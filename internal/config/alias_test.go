@@ -41,7 +41,7 @@ func TestLegacyKeyNamesAreEquivalent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	legacy, err := LoadText([]byte(legacyNames(standardNames)), path, "")
+	legacy, err := LoadText([]byte(legacyNames(standardNames)), path, Options{Node: ""})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,12 +23,7 @@ func Load(path, node string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	return LoadText(text, path, node)
-}
-
-// LoadText is like Load, but takes the content of the file at path from text.
-func LoadText(text []byte, path, node string) (*File, error) {
-	return LoadWith(text, path, Options{Node: node})
+	return LoadText(text, path, Options{Node: node})
 }
 
 // Options changes how a configuration is loaded.
@@ -51,10 +46,10 @@ type Options struct {
 	Memo *memo.Store
 }
 
-// LoadWith is like LoadText, with options.
-func LoadWith(text []byte, path string, o Options) (*File, error) { return load(text, path, o, true) }
+// LoadText is like Load, but takes the content of the file at path from text.
+func LoadText(text []byte, path string, o Options) (*File, error) { return load(text, path, o, true) }
 
-// Decode is like LoadWith, but reports only errors of syntax, unknown keys and values of the wrong type. The
+// Decode is like LoadText, but reports only errors of syntax, unknown keys and values of the wrong type. The
 // result may be incomplete, and serves only to inspect values, needs and secrets.
 func Decode(text []byte, path string, o Options) (*File, error) { return load(text, path, o, false) }
 

@@ -14,7 +14,7 @@ import (
 
 // MessageEvents and webhooks read the same events, under the API key and under the name that a rule assigned.
 func TestApplicationFollowsItsResentMail(t *testing.T) {
-	q := newQueueWith(t, queue.Options{KeepFailed: time.Hour})
+	q := newQueueWith(t, queue.Options{Retention: func() queue.Retention { return queue.Retention{Failed: time.Hour} }})
 	send(t, q, "other") // waits until the queue is ready
 	u, err := q.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
 	if err != nil {

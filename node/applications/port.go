@@ -21,6 +21,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/admin"
+	"quorumta/internal/admin/api"
 	adminapi "quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
@@ -196,7 +197,7 @@ func (p *Port) connect(c sendapi.Client) (net.Conn, error) {
 // scopedSearch returns a search function that is restricted to one application's messages. This relies on
 // query terms being ANDed.
 func (p *Port) scopedSearch() func(context.Context, string, adminapi.SearchRequest) (*adminapi.Search, error) {
-	client := p.o.Admin.ClientFor("applications", cluster.RoleViewer)
+	client := p.o.Admin.ClientFor("applications", api.Permissions{Role: string(cluster.RoleViewer)})
 	return func(ctx context.Context, application string, q adminapi.SearchRequest) (*adminapi.Search, error) {
 		q.Query = "app:" + application + " " + q.Query
 		q.WithoutCopies = true

@@ -73,12 +73,8 @@ func (a *Archive) addPin() error {
 
 // Write writes a backup to w at up to rate bytes per second (0 means unlimited). It fails with
 // cluster.ErrNotLeader if a shard has no leader.
-func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, progress func(api.Progress)) error {
-	return a.WriteWithSettings(ctx, w, nil, rate, progress)
-}
-
-// WriteWithSettings is like Write, and puts a node's encoded settings at the start of the backup's attachment.
-func (a *Archive) WriteWithSettings(ctx context.Context, w io.Writer, settings []byte, rate int64, progress func(api.Progress)) error {
+// A node's encoded settings, unless they are nil, go at the start of the backup's attachment.
+func (a *Archive) Write(ctx context.Context, w io.Writer, settings []byte, rate int64, progress func(api.Progress)) error {
 	keys := a.node.Map().NeededKeys()
 	items, attachment, err := a.readStored(ctx)
 	if err == nil && a.FloatingAddresses != nil {

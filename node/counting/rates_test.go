@@ -68,7 +68,7 @@ func newTestServer(t *testing.T, f *config.File) testServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	by, err := Alone()
+	by, err := Alone(time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}

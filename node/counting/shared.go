@@ -51,10 +51,7 @@ func Of(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, 
 }
 
 // Alone returns standalone counters for testing rate limits. Run must not be called on them.
-func Alone() (Shared, error) { return AloneAt(time.Now) }
-
-// AloneAt is Alone with the given clock.
-func AloneAt(now func() time.Time) (Shared, error) {
+func Alone(now func() time.Time) (Shared, error) {
 	c, err := counters.New(counters.Options{Now: now})
 	return Shared{Counters: c, now: now, open: new(rates.ConnectionCounter)}, err
 }

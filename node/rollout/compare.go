@@ -202,7 +202,7 @@ func (r *Rollout) load(text []byte) (*config.File, []byte, error) {
 		return nil, nil, err
 	}
 	merged, first := scope.Merge(r.ownSettings(), shared, "the configuration that is being compared")
-	f, err := config.LoadWith(merged, r.pushedPath(), config.Options{Node: r.o.Node.Name(), Memo: r.o.Memo})
+	f, err := config.LoadText(merged, r.pushedPath(), config.Options{Node: r.o.Node.Name(), Memo: r.o.Memo})
 	if err != nil {
 		return nil, nil, errors.New(remapPositions(err.Error(), r.pushedPath(), r.o.File, first, r.ownSettings()))
 	}

@@ -88,7 +88,7 @@ func loadRestored(f *config.File, shared scope.Part) (*config.File, error) {
 		return nil, err
 	}
 	merged, first := scope.Merge(node, shared, restoredSource)
-	restored, err := config.LoadWith(merged, f.Path(), config.Options{Node: f.Node, Stored: true, Memo: f.Memo()})
+	restored, err := config.LoadText(merged, f.Path(), config.Options{Node: f.Node, Stored: true, Memo: f.Memo()})
 	if err != nil {
 		return nil, fmt.Errorf("the pushed configuration in the backup cannot be loaded on this machine: %s", remapPositions(err.Error(), f.Path(), f.Path(), first, node.Beside(shared)))
 	}

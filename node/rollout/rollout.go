@@ -94,10 +94,6 @@ type Options struct {
 	Log        *slog.Logger
 	// Memo, if set, shares parsed files with the node.
 	Memo *memo.Store
-
-	// Foretell and TakenBack are used only by New, in place of a nil Preview and RolledBack.
-	Foretell  func(ctx context.Context, text []byte) (*api.Forecast, error)
-	TakenBack func(ctx context.Context, number uint64, reason string)
 }
 
 // Findings are the result of validating a file.

@@ -59,7 +59,7 @@ func (r *Rollout) dropSecrets(ctx context.Context) error {
 		return err
 	}
 	text, _ := scope.Merge(node, shared, "as a witness needs it")
-	if _, err = config.LoadText(text, r.o.File, r.o.Node.Name()); err == nil {
+	if _, err = config.LoadText(text, r.o.File, config.Options{Node: r.o.Node.Name()}); err == nil {
 		err = workingcopy.WriteLike(r.o.File, r.o.File, text)
 	}
 	if err != nil {

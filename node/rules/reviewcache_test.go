@@ -19,7 +19,7 @@ func reviewedWith(t *testing.T, store *memo.Store, settings, lines string) *conf
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := config.LoadWith(text, path, config.Options{Memo: store})
+	f, err := config.LoadText(text, path, config.Options{Memo: store})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -168,7 +168,7 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 		BulkProgress: func(ctx context.Context, node, id string) (*webui.BulkProgress, error) {
 			return callProgress.Call(ctx, o.Cluster.Call, node, id)
 		},
-		ClientFor: o.Admin.ClientWith,
+		ClientFor: o.Admin.ClientFor,
 	})
 	if err == nil {
 		callProgress.Handle(o.Cluster, func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil })

@@ -1,5 +1,4 @@
-// Package call describes the other members and the shard leaders to the subpackages of queue. Do and HandlerOf
-// remain for programs that import them; this module declares each of its calls as an rpc.Method.
+// Package call describes the other members and the shard leaders to the subpackages of queue.
 package call
 
 import (
@@ -16,14 +15,3 @@ type Handler = func(ctx context.Context, from string, request []byte) ([]byte, e
 
 // ErrNoMethod means that the remote node's version does not have the method.
 var ErrNoMethod = rpc.ErrNoMethod
-
-// Do calls a method on another node, with a JSON request and response.
-func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (A, error) {
-	return rpc.Method[Q, A](method).Call(ctx, f, node, request)
-}
-
-// HandlerOf adapts a typed function to a Handler that decodes and encodes JSON, and compresses very large
-// responses.
-func HandlerOf[Q, A any](f func(context.Context, Q) (A, error)) Handler {
-	return rpc.NewHandler(f)
-}

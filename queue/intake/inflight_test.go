@@ -36,7 +36,7 @@ func TestMessagesWaitForCapacity(t *testing.T) {
 		var sessions sync.WaitGroup
 		for range 300 {
 			sessions.Go(func() {
-				u, err := n.Begin(t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+				u, err := n.Begin(t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 				if err != nil {
 					t.Error(err)
 					return
@@ -70,7 +70,7 @@ func TestLargeMessagesDoNotBlockSmallOnes(t *testing.T) {
 		}}
 		n := New(s.options(t))
 		submit := func(size int) {
-			u, err := n.Begin(t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+			u, err := n.Begin(t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 			if err != nil {
 				t.Error(err)
 				return
@@ -105,7 +105,7 @@ func TestMessageAvoidsShardWithoutCapacity(t *testing.T) {
 		}}
 		n := New(s.options(t))
 		submit := func() (mail.MessageID, error) {
-			u, err := n.Begin(t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+			u, err := n.Begin(t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 			if err != nil {
 				return "", err
 			}

@@ -63,9 +63,8 @@ type Options struct {
 	UploadTimeout time.Duration
 	// SpoolDir buffers large messages; "" means the system's temporary directory.
 	SpoolDir string
-	// KeepContent retains the content of completed messages, if the format version allows it.
-	KeepContent bool
-	// KeepsContent, unless it is nil, is asked for each message instead.
+	// KeepsContent reports whether the content of a new message is retained after its completion, if the format
+	// version allows it. nil means never.
 	KeepsContent func() bool
 	Log          *slog.Logger
 	Tracer       trace.Tracer

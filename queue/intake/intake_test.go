@@ -103,7 +103,7 @@ func (s *shards) count(kind event.Kind) int {
 
 func begin(t *testing.T, o Options) *Upload {
 	t.Helper()
-	u, err := New(o).Begin(t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+	u, err := New(o).Begin(t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +171,7 @@ func TestMemoryOfAnUnknownOutcomeIsNotUsedAgain(t *testing.T) {
 	}}
 	n := New(s.options(t))
 	for _, letter := range []string{"a", "b", "c", "d", "e", "f", "g", "h"} {
-		u, err := n.Begin(t.Context(), func(mail.MessageID) []byte { return nil })
+		u, err := n.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return nil })
 		if err == nil {
 			_, err = u.Write(bytes.Repeat([]byte(letter), 2*event.MaxPart))
 		}
@@ -235,7 +235,7 @@ func TestConcurrentUploadsWaitForCapacity(t *testing.T) {
 		var sessions sync.WaitGroup
 		for range 50 {
 			sessions.Go(func() {
-				u, err := n.Begin(t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+				u, err := n.Begin(t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 				if err != nil {
 					t.Error(err)
 					return

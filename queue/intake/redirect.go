@@ -20,7 +20,7 @@ func (in *Intake) SubmitTo(ctx context.Context, store func(event.Group) error, s
 	redirected.o.Shards = &groupSink{Shards: in.o.Shards, store: store, fail: fail}
 	redirected.o.Place = func(map[uint16]bool) (uint16, error) { return shard, ctx.Err() }
 	redirected.o.Spawn = func(func(context.Context)) bool { return false } // no shard has parts to abandon
-	u, err := redirected.Begin(ctx, prefix)
+	u, err := redirected.Begin(ctx, nil, nil, prefix)
 	if err != nil {
 		return err
 	}

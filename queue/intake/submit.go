@@ -81,7 +81,6 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	a.Omitted = s.Omitted
 	a.MoreOmitted = s.MoreOmitted
 	if u.intake.o.Level() >= event.RetainedContentVersion {
-		a.Keep = u.intake.o.KeepContent
 		a.Inputs = s.Inputs
 		if keeps := u.intake.o.KeepsContent; keeps != nil {
 			a.Keep = keeps()

@@ -93,14 +93,10 @@ type placement struct {
 
 // Begin starts a message. prefix builds the header fields stored before the content, given the message's ID.
 // It is called again if the message moves to another shard.
-func (in *Intake) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	return in.BeginDeduplicated(ctx, nil, nil, prefix)
-}
-
-// BeginDeduplicated is Begin with deduplication. The caller writes the content to f before Commit. If a transaction
-// produces several messages, only one may use the fingerprint. Unless w is nil, the upload outlasts an outage for as
-// long as w waits.
-func (in *Intake) BeginDeduplicated(ctx context.Context, f *Fingerprint, w OutageWaiter, prefix func(mail.MessageID) []byte) (*Upload, error) {
+// Unless f is nil, the message is deduplicated, and the caller writes the content to f before Commit. If a
+// transaction produces several messages, only one may use the fingerprint. Unless w is nil, the upload outlasts
+// an outage for as long as w waits.
+func (in *Intake) Begin(ctx context.Context, f *Fingerprint, w OutageWaiter, prefix func(mail.MessageID) []byte) (*Upload, error) {
 	shard, err := in.Ready(ctx)
 	unplaced := waiterFor(ctx, w, err) != nil
 	if err != nil && !unplaced {

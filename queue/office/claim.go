@@ -37,7 +37,7 @@ func (c Claim) Key() attempt.Key { return attempt.Key{ID: c.ID, Number: c.Number
 
 // Claim claims recipients of a message as BeginClaim does, and waits until the claim is committed.
 func (l *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint32) (Claim, error) {
-	c, err := l.BeginClaim(id, recipients)
+	c, err := l.BeginClaim(id, recipients, event.Delegation{})
 	if err != nil {
 		return Claim{}, err
 	}
@@ -47,12 +47,8 @@ func (l *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint
 // BeginClaim proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
 // before the final dot. BeginClaim returns ErrStale if a recipient is not pending or the message is held, and
 // ErrLeadershipLost if this node no longer leads the shard.
-func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32) (*PendingClaim, error) {
-	return l.BeginDelegated(id, recipients, event.Delegation{})
-}
-
-// BeginDelegated is like BeginClaim for an attempt that another node makes. The claim is still this process's own.
-func (l *Leader) BeginDelegated(id mail.MessageID, recipients []uint32, d event.Delegation) (*PendingClaim, error) {
+// d is zero unless another node makes the attempt; the claim is still this process's own.
+func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32, d event.Delegation) (*PendingClaim, error) {
 	if !l.hasLease() {
 		return nil, ErrLeadershipLost
 	}

@@ -52,10 +52,10 @@ type Options struct {
 	SpansZones func() bool
 	// Clock supplies the time, and reports whether it is trusted.
 	Clock *clock.Watch
-	// SubmitWait, History, UploadTimeout and HoldDoubts are described in queue.Options.
-	SubmitWait, History, UploadTimeout time.Duration
-	HoldDoubts                         bool
-	// KeepHistory, unless it is nil, returns the current value of History.
+	// SubmitWait, UploadTimeout and HoldDoubts are described in queue.Options.
+	SubmitWait, UploadTimeout time.Duration
+	HoldDoubts                bool
+	// KeepHistory returns the current retention of the history.
 	KeepHistory func() time.Duration
 	// KeepContent returns a shard's current retention for the content of completed messages.
 	KeepContent func(shard uint16) time.Duration

@@ -54,7 +54,7 @@ func newShard(t *testing.T) *shard {
 		Attempts:   attempt.NewTable(),
 		Digests:    new(content.Digests),
 		Clock:      clock.NewWatch(clock.Options{Now: time.Now, Others: s.uncompared, Log: slog.New(slog.DiscardHandler)}),
-		SubmitWait: time.Second, History: time.Hour, UploadTimeout: time.Hour,
+		SubmitWait: time.Second, KeepHistory: func() time.Duration { return time.Hour }, UploadTimeout: time.Hour,
 		Counters: Counters{Claims: count, Doubted: count, Damaged: count},
 		Log:      slog.New(slog.DiscardHandler),
 	}, 1, 1)

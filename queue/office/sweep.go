@@ -65,14 +65,6 @@ func (l *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 	}
 }
 
-// historyPeriod returns the current retention of the history.
-func (l *Leader) historyPeriod() time.Duration {
-	if l.opt.KeepHistory == nil {
-		return l.opt.History
-	}
-	return l.opt.KeepHistory()
-}
-
 // ExpiryEvents returns the events that delete the uploads and days of history that have expired at now.
 func (l *Leader) ExpiryEvents(now time.Time) []event.Event {
 	var events []event.Event
@@ -93,7 +85,7 @@ func (l *Leader) ExpiryEvents(now time.Time) []event.Event {
 		for _, d := range state.Days(r) {
 			end := time.Unix(0, 0).Add(time.Duration(d+1) * day)
 			// The state refuses to prune a day that ended less than an hour ago by its timestamps.
-			if now.Sub(timeline.Wall(end)) > l.historyPeriod() && timeline.Stamp(now).Sub(end) > time.Hour {
+			if now.Sub(timeline.Wall(end)) > l.opt.KeepHistory() && timeline.Stamp(now).Sub(end) > time.Hour {
 				events = append(events, &event.Pruned{Day: d})
 			}
 		}

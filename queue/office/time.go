@@ -173,7 +173,7 @@ func (l *Leader) saveTimeline(ctx context.Context) {
 func (l *Leader) writeTimeline(ctx context.Context, timeline state.Timeline, now time.Time) bool {
 	var e event.Event = &event.Unnoted{Key: state.TimelineKey(l.shard)}
 	if value := timeline.Encode(); value != "" {
-		until := timeline.End().Add(l.historyPeriod() + timelineRetention).Truncate(time.Millisecond)
+		until := timeline.End().Add(l.opt.KeepHistory() + timelineRetention).Truncate(time.Millisecond)
 		e = &event.Noted{Key: state.TimelineKey(l.shard), Value: value, Until: until, Budget: event.BudgetOwn}
 	}
 	var random [5]byte

@@ -41,10 +41,6 @@ type Data struct {
 	pieces int // number of its slices in Changes
 }
 
-// Set buffers a row's new value. fresh means that the key does not exist in the state. A large value is not
-// copied if it is a slice of d, which may be nil.
-func (c *Changes) Set(key, value []byte, fresh bool, d *Data) { c.put(key, newChange(value, fresh, d)) }
-
 // newChange returns the change that Set buffers.
 func newChange(value []byte, fresh bool, d *Data) change {
 	n := change{fresh: fresh}
@@ -60,9 +56,6 @@ func newChange(value []byte, fresh bool, d *Data) change {
 	}
 	return n
 }
-
-// Delete buffers the deletion of a row.
-func (c *Changes) Delete(key []byte) { c.put(key, change{}) }
 
 // put buffers a change, replacing any earlier one for the key.
 func (c *Changes) put(key []byte, n change) {

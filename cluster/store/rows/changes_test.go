@@ -160,3 +160,10 @@ func TestReleaseEvictsUnusedEntries(t *testing.T) {
 		}
 	}
 }
+
+// Set buffers a row's new value. fresh means that the key does not exist in the state. A large value is not
+// copied if it is a slice of d, which may be nil.
+func (c *Changes) Set(key, value []byte, fresh bool, d *Data) { c.put(key, newChange(value, fresh, d)) }
+
+// Delete buffers the deletion of a row.
+func (c *Changes) Delete(key []byte) { c.put(key, change{}) }

@@ -112,8 +112,3 @@ func (d *Download) Close() error {
 	d.file = nil
 	return f.Close()
 }
-
-// Remove abandons the download and deletes the file.
-func (d *Download) Remove() error {
-	return errors.Join(d.Close(), d.fs.Remove(d.path))
-}

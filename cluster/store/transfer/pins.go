@@ -207,15 +207,6 @@ func (p *Pins) LastTransfer(shard uint16) time.Time {
 	return p.served
 }
 
-// Drop releases the shard's pin, whatever its ID.
-func (p *Pins) Drop(shard uint16) {
-	p.mu.Lock()
-	if n := p.pins[shard]; n != nil {
-		p.releaseLocked(n)
-	}
-	p.mu.Unlock()
-}
-
 // releaseLocked removes the pin. Its view is closed now, or by its last reader.
 func (p *Pins) releaseLocked(n *pin) {
 	if n.released {

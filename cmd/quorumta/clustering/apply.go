@@ -118,7 +118,7 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 
 // reloadOwn applies the node-specific settings after a push.
 func reloadOwn(ctx context.Context, client *api.Client, s console.Streams, q api.ReloadRequest) error {
-	reloaded, err := client.ReloadWith(ctx, q)
+	reloaded, err := client.Reload(ctx, q)
 	if err == nil && reloaded.EncryptionError != "" {
 		err = errors.New(reloaded.EncryptionError)
 	}

@@ -24,7 +24,7 @@ func (c *bootstrapCmd) Run(_ context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	changed, err := setup.PermitBootstrap(f, c.Without)
+	changed, err := setup.Bootstrap(f, c.Without)
 	done := c.Ensure && errors.Is(err, setup.ErrBootstrapped)
 	switch {
 	case err != nil && !done:

@@ -46,12 +46,8 @@ func (c *joinCmd) Run(ctx context.Context, s console.Streams) error {
 	return PrintMembership(s, a, before == nil, c.JSON)
 }
 
-// PrintAdmission reports that a node has joined the cluster and prints the command that starts it.
-func PrintAdmission(s console.Streams, a *setup.Admission, json bool) error {
-	return PrintMembership(s, a, true, json)
-}
-
-// PrintMembership is like PrintAdmission if joined is set, and otherwise reports that the node had joined before.
+// PrintMembership reports that a node has joined the cluster, or had joined before unless joined is set, and prints
+// the command that starts it.
 func PrintMembership(s console.Streams, a *setup.Admission, joined, json bool) error {
 	return admission.Print(s, a, joined, json)
 }

@@ -45,7 +45,7 @@ func (c *restoreCmd) Run(s console.Streams) error {
 	}
 	repeated := r != nil
 	if err == nil && !repeated {
-		r, err = salvage.RestoreWith(f, path, salvage.RestoreOptions{Version: console.Version(), Progress: progress, Check: install, IgnoreMissingKeys: c.IgnoreMissingKeys})
+		r, err = salvage.Restore(f, path, salvage.RestoreOptions{Version: console.Version(), Progress: progress, Check: install, IgnoreMissingKeys: c.IgnoreMissingKeys})
 	}
 	if err != nil {
 		return withInputName(err, c.File, path)

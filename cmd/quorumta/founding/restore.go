@@ -191,7 +191,7 @@ func (r *restoration) install() (*salvage.Restored, error) {
 	}
 	done, err := salvage.EarlierRestore(f, r.Restore)
 	if err == nil && done == nil {
-		done, err = salvage.RestoreWith(f, r.Restore, salvage.RestoreOptions{
+		done, err = salvage.Restore(f, r.Restore, salvage.RestoreOptions{
 			Version:  console.Version(),
 			Progress: func(step string) { fmt.Fprintln(r.log, step) },
 			Check:    func(kept string) error { return r.installSettings(f, kept) },

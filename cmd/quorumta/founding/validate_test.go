@@ -41,7 +41,7 @@ func workDir(t *testing.T) string {
 
 // passesCheck implements Command.Check.
 func passesCheck(ctx context.Context, path string, noSecrets, allowDefects bool, w io.Writer) bool {
-	_, err := node.CheckWith(ctx, node.CheckOptions{Path: path, Force: true, NoSecrets: noSecrets, AllowDefects: allowDefects}, w)
+	_, err := node.Check(ctx, node.CheckOptions{Path: path, Force: true, NoSecrets: noSecrets, AllowDefects: allowDefects}, w)
 	return err == nil
 }
 
@@ -144,7 +144,7 @@ func expectValidCluster(t *testing.T, dir, flags string) {
 	paths, _ := filepath.Glob(dir + "/*/" + configFile) // --ensure has found them all
 	for _, path := range paths {
 		var findings strings.Builder
-		if err := node.Check(t.Context(), path, "", true, &findings); err != nil {
+		if _, err := node.Check(t.Context(), node.CheckOptions{Path: path, Force: true, AllowDefects: true}, &findings); err != nil {
 			t.Errorf("check after init %s: %v: %s", flags, err, &findings)
 		}
 	}

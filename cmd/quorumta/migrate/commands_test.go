@@ -19,7 +19,7 @@ import (
 
 // passesCheck implements Checker.
 func passesCheck(path string, w io.Writer) (valid bool, defects int) {
-	r, err := node.CheckWith(context.Background(), node.CheckOptions{Path: path, Force: true, AllowDefects: true}, w)
+	r, err := node.Check(context.Background(), node.CheckOptions{Path: path, Force: true, AllowDefects: true}, w)
 	return err == nil, r.NewDefects
 }
 

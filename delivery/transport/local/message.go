@@ -11,13 +11,6 @@ import (
 	"quorumta/internal/policy"
 )
 
-// WriteMessage writes the message for recipient i in the local format: LF line endings, with Return-Path and
-// Delivered-To prepended (RFC 5321, section 4.4). It returns the size written and the size with CRLF. A
-// failure to read content is a *transport.Error; any other error comes from w.
-func WriteMessage(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
-	return Headers{}.WriteMessage(w, m, i, content)
-}
-
 // Headers yields the addresses in the fields that record a delivery. An empty result omits the field.
 type Headers struct {
 	// OriginalTo is for X-Original-To, which is omitted if it is nil.
@@ -50,7 +43,9 @@ func (h Headers) format(m *transport.Message, i int) (string, error) {
 	return head, nil
 }
 
-// WriteMessage is like the function WriteMessage, with the fields that h yields. It also fails if they cannot be evaluated.
+// WriteMessage writes the message for recipient i in the local format: LF line endings, with Return-Path and the
+// fields that h yields prepended (RFC 5321, section 4.4). It returns the size written and the size with CRLF. It
+// fails if the fields cannot be evaluated. A failure to read content is a *transport.Error.
 func (h Headers) WriteMessage(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
 	head, err := h.format(m, i)
 	if err != nil {

@@ -27,11 +27,6 @@ type ReloadRequest struct {
 }
 
 // Reload makes the node that the client is connected to reload its configuration.
-func (c *Client) Reload(ctx context.Context) (*Reloaded, error) {
-	return c.ReloadWith(ctx, ReloadRequest{})
-}
-
-// ReloadWith is like Reload, with options.
-func (c *Client) ReloadWith(ctx context.Context, q ReloadRequest) (*Reloaded, error) {
+func (c *Client) Reload(ctx context.Context, q ReloadRequest) (*Reloaded, error) {
 	return call(ctx, c, ProcNodeReload, &q)
 }

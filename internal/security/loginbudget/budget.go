@@ -62,19 +62,14 @@ type Budget struct {
 	accounts map[[sha256.Size]byte]*account
 	// peerTries holds the time of another node's last unsuccessful retry, by user.
 	peerTries map[string]time.Time
-	// accepted holds the times of this node's last successes.
-	accepted map[userAt]time.Time
-	sweptAt  time.Time
+	sweptAt   time.Time
 }
-
-// userAt is a user name at a host.
-type userAt struct{ user, host string }
 
 // New returns a Budget without failures.
 func New() *Budget {
 	return &Budget{
 		announce: func(context.Context, notice) {}, accounts: map[[sha256.Size]byte]*account{},
-		peerTries: map[string]time.Time{}, accepted: map[userAt]time.Time{},
+		peerTries: map[string]time.Time{},
 	}
 }
 
@@ -116,13 +111,6 @@ func (b *Budget) Resume(matches func(host string) bool) {
 	}
 }
 
-// LastAccepted returns when a host has last accepted a user, or the zero time.
-func (b *Budget) LastAccepted(user, host string) time.Time {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.accepted[userAt{user, host}]
-}
-
 // record stores the result of a login.
 func (b *Budget) record(a *account, l Login, failure *Failure) {
 	b.mu.Lock()
@@ -134,7 +122,6 @@ func (b *Budget) record(a *account, l Login, failure *Failure) {
 		return
 	}
 	a.recordSuccess(l, now)
-	b.accepted[userAt{l.User, l.Host}] = now
 }
 
 // accountOf returns the state of a login's credentials.
@@ -162,5 +149,4 @@ func (b *Budget) sweepLocked(now time.Time) {
 		maps.DeleteFunc(a.outages, func(_ server, o outage) bool { return now.Sub(o.last) > idleTTL })
 	}
 	maps.DeleteFunc(b.peerTries, func(_ string, at time.Time) bool { return now.Sub(at) > idleTTL })
-	maps.DeleteFunc(b.accepted, func(_ userAt, at time.Time) bool { return now.Sub(at) > idleTTL })
 }

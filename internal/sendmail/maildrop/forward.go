@@ -161,26 +161,6 @@ func (f *Forwarder) scanIfLockHeld() (map[uint32][]string, error) {
 	return f.filesByOwner()
 }
 
-// Once makes one attempt to submit the waiting messages, and returns how many of those it tried still remain.
-func (f *Forwarder) Once(ctx context.Context) (left int, err error) {
-	waiting, err := f.filesByOwner()
-	if err != nil {
-		return 0, err
-	}
-	slots := semaphore.NewWeighted(maxConcurrent)
-	var g errgroup.Group
-	var all atomic.Int32
-	for _, names := range waiting {
-		g.Go(func() error {
-			left, err := f.forwardBatch(ctx, slots, names)
-			all.Add(int32(left))
-			return err
-		})
-	}
-	err = g.Wait()
-	return int(all.Load()), err
-}
-
 // filesByOwner returns the names of the waiting messages, grouped by submitting account.
 func (f *Forwarder) filesByOwner() (map[uint32][]string, error) {
 	all, err := f.Dir.Names()

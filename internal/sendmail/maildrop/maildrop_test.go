@@ -19,6 +19,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
 	"quorumta/internal/sendmail/nodetest"
 	"quorumta/internal/sendmail/submit"
 	"quorumta/internal/test/testenv"
@@ -348,4 +351,24 @@ func TestAbandonedFilesAreRemovedWithoutRestart(t *testing.T) {
 			t.Errorf("a file that may still have a writer was removed: %v", err)
 		}
 	})
+}
+
+// Once makes one attempt to submit the waiting messages, and returns how many of those it tried still remain.
+func (f *Forwarder) Once(ctx context.Context) (left int, err error) {
+	waiting, err := f.filesByOwner()
+	if err != nil {
+		return 0, err
+	}
+	slots := semaphore.NewWeighted(maxConcurrent)
+	var g errgroup.Group
+	var all atomic.Int32
+	for _, names := range waiting {
+		g.Go(func() error {
+			left, err := f.forwardBatch(ctx, slots, names)
+			all.Add(int32(left))
+			return err
+		})
+	}
+	err = g.Wait()
+	return int(all.Load()), err
 }

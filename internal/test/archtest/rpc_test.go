@@ -38,7 +38,7 @@ func TestPeerCallsAreTyped(t *testing.T) {
 func isUntypedRPC(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.SelectorExpr:
-		return slices.Contains([]string{"call.Do", "call.HandlerOf", "rpc.NewHandler", "rpc.Untyped"}, types.ExprString(n))
+		return slices.Contains([]string{"rpc.NewHandler", "rpc.Untyped"}, types.ExprString(n))
 	case *ast.CallExpr:
 		method, ok := n.Fun.(*ast.SelectorExpr)
 		if !ok {

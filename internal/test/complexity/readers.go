@@ -85,7 +85,6 @@ func parseAddress(s string) {
 		_, _ = a.HostName()
 		_ = a.Key()
 	}
-	_, _ = mail.ParseXText(s)
 	_, _ = policy.ParseAddress(s)
 	mail.OriginalText("rfc822;" + s)
 	mail.Fold(s)

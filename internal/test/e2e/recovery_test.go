@@ -123,7 +123,7 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	mustFail(t, 1, "damaged", "cluster", "restore", damaged, "--config", c.Nodes[0].Config)
 	for i, n := range c.Nodes {
 		crashAt(t, "restoring shard", func(reported func(string)) error {
-			_, err := salvage.Restore(loadConfig(t, n.Config), file, "", reported)
+			_, err := salvage.Restore(loadConfig(t, n.Config), file, salvage.RestoreOptions{Progress: reported, Check: func(string) error { return nil }})
 			return err
 		})
 		must(t, "cluster", "restore", file, "--config", n.Config)
@@ -284,7 +284,7 @@ func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 	}
 	before := fileDigests(t, data)
 	crashAt(t, "recovering shard 2", func(reported func(string)) error {
-		_, err := salvage.Recover(loadConfig(t, survivor.Config), "", false, reported)
+		_, err := salvage.Recover(loadConfig(t, survivor.Config), salvage.Options{Progress: reported})
 		return err
 	})
 	if after := fileDigests(t, data); !maps.Equal(before, after) {

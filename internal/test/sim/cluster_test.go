@@ -469,8 +469,9 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		keepUndelivered = 24 * time.Hour
 	}
 	queueOptions := queue.Options{
-		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.forNode(m.name),
-		Level: func() int { return max(1, p.node.Map().Level) }, Keys: p.node.Keys(), KeepUndelivered: keepUndelivered,
+		UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.forNode(m.name),
+		Level: func() int { return max(1, p.node.Map().Level) }, Keys: p.node.Keys(),
+		Retention: func() queue.Retention { return queue.Retention{History: 24 * time.Hour, Undelivered: keepUndelivered} },
 	}
 	if c.figures != nil {
 		c.figures.configure(p, &queueOptions)

@@ -67,7 +67,9 @@ type figures struct {
 
 // configure adds to the queue options of a process.
 func (f *figures) configure(p *process, o *queue.Options) {
-	o.KeepContent = time.Hour
+	retention := o.Retention()
+	retention.Content = time.Hour
+	o.Retention = func() queue.Retention { return retention }
 	o.Folded = func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
 		p.stats.OnApplied(shard, index, records, changes)
 		f.mu.Lock()
@@ -102,7 +104,7 @@ func (f *figures) wire(c *Cluster, p *process, log *slog.Logger) {
 		}
 		return err
 	})
-	p.admin = server.ClientFor("op", cluster.RoleAdmin)
+	p.admin = server.ClientFor("op", api.Permissions{Role: string(cluster.RoleAdmin)})
 }
 
 // figureRouters returns the routers for the aliases, the blind copy and the next hop.

@@ -219,7 +219,7 @@ func playRejectingHop(t *testing.T, seed uint64, log *runLog) {
 	untold := len(hop.missing(in.messages, true))
 	c.pass(time.Minute, 2*time.Minute) // content that is not retained is gone by then
 	resend := queue.BulkResend{Query: queue.RetainedQuery{Only: queue.DeadLetterRecipients}, By: "operator"}
-	if err := c.process(c.names[0]).queue.ResendAll(context.Background(), resend, func(queue.ResendEffect) {}); err != nil {
+	if err := c.process(c.names[0]).queue.ResendAll(context.Background(), resend, nil, func(queue.ResendEffect) {}); err != nil {
 		log.complain("resend the dead letters: %v", err)
 	}
 	if err := c.awaitEmptyQueue(time.Minute); err != nil {

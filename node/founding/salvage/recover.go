@@ -67,7 +67,7 @@ type Shard struct {
 	Unreadable bool `json:"unreadable,omitempty"`
 }
 
-// Options configures RecoverWith.
+// Options configures Recover.
 type Options struct {
 	// Version is that of this binary.
 	Version string
@@ -85,13 +85,8 @@ type Options struct {
 const unreadableAdvice = "if the data is damaged and no other node has survived, add --skip-unreadable, and afterward run quorumta queue import on the old data"
 
 // Recover turns a stopped node into a new single-node cluster with its replicas of the old one. Queued mail is
-// suspended unless deliver is set. The old data is read from a copy and preserved.
-func Recover(f *config.File, version string, deliver bool, progress func(string)) (*Recovered, error) {
-	return RecoverWith(f, Options{Version: version, Deliver: deliver, Progress: progress})
-}
-
-// RecoverWith is Recover with further options.
-func RecoverWith(f *config.File, o Options) (*Recovered, error) {
+// suspended unless o.Deliver is set. The old data is read from a copy and preserved.
+func Recover(f *config.File, o Options) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}

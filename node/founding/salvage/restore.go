@@ -39,33 +39,24 @@ type Restored struct {
 	Messages uint64 `json:"messages"`
 }
 
-// Restore restores its share of a backup onto an initial member of a new cluster, before its first start. All
-// initial members must restore the same file. After an interruption it starts over, or resumes if the build
-// was complete.
-func Restore(f *config.File, file, version string, progress func(string)) (*Restored, error) {
-	return RestoreIf(f, file, version, progress, func(string) error { return nil })
-}
-
-// RestoreIf is like Restore, but stops before it touches the data directory if check fails for the backup's items,
-// which inherited.Decode parses.
-func RestoreIf(f *config.File, file, version string, progress func(string), check func(kept string) error) (*Restored, error) {
-	return RestoreWith(f, file, RestoreOptions{Version: version, Progress: progress, Check: check})
-}
-
-// RestoreOptions configures RestoreWith. Its functions are required.
+// RestoreOptions configures Restore. Its functions are required.
 type RestoreOptions struct {
 	// Version is that of this binary.
 	Version string
 	// Progress is called with a description of each step.
 	Progress func(string)
-	// Check is called with the backup's decrypted items, as for RestoreIf.
+	// Check is called with the backup's decrypted items, which inherited.Decode parses. If it fails, Restore
+	// stops before it touches the data directory.
 	Check func(kept string) error
 	// IgnoreMissingKeys restores the backup even if the node lacks encryption keys that it needs.
 	IgnoreMissingKeys bool
 }
 
-// RestoreWith is RestoreIf with further options. It checks the node's encryption keys before it changes anything.
-func RestoreWith(f *config.File, file string, o RestoreOptions) (*Restored, error) {
+// Restore restores its share of a backup onto an initial member of a new cluster, before its first start. All
+// initial members must restore the same file. After an interruption it starts over, or resumes if the build
+// was complete.
+// It checks the node's encryption keys before it changes anything.
+func Restore(f *config.File, file string, o RestoreOptions) (*Restored, error) {
 	progress := o.Progress
 	if f.Cluster.Witness {
 		return nil, errWitness

@@ -20,19 +20,13 @@ import (
 	"quorumta/internal/system/errmark"
 )
 
-// Bootstrap permits a node to bootstrap a new cluster at its next start, in the two situations in which
-// it would otherwise wait or refuse: without the absent initial members, or, if absent is empty, as
-// a single node that has lost its data.
-func Bootstrap(f *config.File, absent []string) error {
-	_, err := PermitBootstrap(f, absent)
-	return err
-}
-
 // ErrBootstrapped is wrapped by Bootstrap if the node is a member of the cluster that it has bootstrapped.
 var ErrBootstrapped = errors.New("the node has bootstrapped its cluster")
 
-// PermitBootstrap is like Bootstrap, and also reports whether the permission is new or has changed.
-func PermitBootstrap(f *config.File, absent []string) (changed bool, err error) {
+// Bootstrap permits a node to bootstrap a new cluster at its next start, in the two situations in which it would
+// otherwise wait or refuse: without the absent initial members, or, if absent is empty, as a single node that has
+// lost its data. It reports whether the permission is new or has changed.
+func Bootstrap(f *config.File, absent []string) (changed bool, err error) {
 	dir := filepath.Dir(f.Path())
 	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err != nil && existingData(f) != "" {
 		dir = f.Data // the node has started, or was restored

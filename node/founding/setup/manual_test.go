@@ -110,7 +110,7 @@ func TestManualFragmentsFitTheUsualSetups(t *testing.T) {
 			addFragment(sections, added)
 			text, _ := yaml.Marshal(sections) // it was decoded from YAML
 			var faults config.Faults
-			if _, err := config.LoadText(text, path, ""); err != nil && !errors.As(err, &faults) {
+			if _, err := config.LoadText(text, path, config.Options{Node: ""}); err != nil && !errors.As(err, &faults) {
 				t.Fatal(err)
 			}
 			for _, fault := range faults {

@@ -160,7 +160,7 @@ func (a *attempt) sendTo(ctx context.Context, target route.Target) error {
 		return err
 	}
 	target.LookupTLSPolicy(ctx, a.TLS, &mail.Envelope{})
-	conn, failure := a.sites.Site(target).Connect(ctx, nil)
+	conn, failure := a.sites.Site(target, site.Origin{}).Connect(ctx, nil)
 	if failure != nil {
 		return fmt.Errorf("router %s: %s", a.decision.Router, describe(failure.Reply))
 	}

@@ -21,7 +21,7 @@ import (
 func (s *Sender) Submit(ctx context.Context, nc net.Conn, channel config.AlertMail, from, to mail.Address, content []byte, why loginbudget.Purpose) error {
 	options := s.siteOptions(why)
 	options.Dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return nc, nil }
-	conn, failure := site.New(options).Site(targetOf(channel, nc.RemoteAddr())).Connect(ctx, nil)
+	conn, failure := site.New(options).Site(targetOf(channel, nc.RemoteAddr()), site.Origin{}).Connect(ctx, nil)
 	if failure != nil {
 		return errors.New(describe(failure.Reply))
 	}

@@ -17,7 +17,7 @@ func (f *fixture) liveSite() *site.Site {
 	target, err := f.o.Sites.WithEgress(f.settings.Load().Router.Route(f.t.Context(), route.Request{Facts: facts}).Target, facts, "")
 	f.must(err)
 	target.LookupTLSPolicy(f.t.Context(), nil, &mail.Envelope{})
-	return f.o.Sites.Site(target)
+	return f.o.Sites.Site(target, site.Origin{})
 }
 
 func TestChecksFindAndClearFailures(t *testing.T) {

@@ -49,7 +49,7 @@ func load(t *testing.T, dir, sections string) *config.File {
 	if !strings.Contains(sections, "routers:") {
 		sections += "\nrouters: [SMARTHOST]"
 	}
-	f, err := config.LoadText([]byte(base+abbreviations.Replace(sections)+"\n"), filepath.Join(dir, "quorumta.yaml"), "")
+	f, err := config.LoadText([]byte(base+abbreviations.Replace(sections)+"\n"), filepath.Join(dir, "quorumta.yaml"), config.Options{Node: ""})
 	if err != nil {
 		t.Fatalf("%s\n%v", sections, err)
 	}

@@ -146,7 +146,7 @@ func (f *fixture) check() error {
 
 // passesCheck implements Checker.
 func passesCheck(ctx context.Context, q CheckRequest, w io.Writer) bool {
-	_, err := node.CheckWith(ctx, node.CheckOptions{Path: q.Path, Baseline: q.Baseline, NoSecrets: q.NoSecrets, AllowDefects: q.AllowDefects}, w)
+	_, err := node.Check(ctx, node.CheckOptions{Path: q.Path, Baseline: q.Baseline, NoSecrets: q.NoSecrets, AllowDefects: q.AllowDefects}, w)
 	return err == nil
 }
 

@@ -30,7 +30,7 @@ func (c *ReloadCommand) RunWithPreview(ctx context.Context, s console.Streams, p
 	}
 	var useless []string
 	reload := func(client *api.Client, ctx context.Context) (result, error) {
-		r, err := client.ReloadWith(ctx, api.ReloadRequest{Force: c.Force})
+		r, err := client.Reload(ctx, api.ReloadRequest{Force: c.Force})
 		if err != nil {
 			return result{}, err
 		}

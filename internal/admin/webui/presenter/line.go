@@ -76,9 +76,6 @@ func (l Line) String() string {
 	return b.String()
 }
 
-// Empty reports whether the line has no pieces.
-func (l Line) Empty() bool { return len(l) == 0 }
-
 // Visible replaces invisible and bidirectional control characters with their code points, so that untrusted
 // text cannot disguise itself. Tabs and line breaks become spaces.
 func Visible(text string) string {

@@ -40,7 +40,6 @@ const (
 	replaced     State = "Replaced/plain"
 	dismissed    State = "Dismissed/plain"
 	warned       State = "Warned/plain"
-	next         State = "Attempt/next"
 )
 
 // states maps the API's state names to display states.

@@ -1,4 +1,4 @@
-package call
+package rpc
 
 import (
 	"context"
@@ -15,14 +15,14 @@ func TestOversizedResponseArrives(t *testing.T) {
 		all = append(all, fmt.Sprintf("recipient%d@corp%d.example said 451 4.7.1 Greylisted, please come back in some minutes: https://help.corp%d.example/greylisting", i, i%977, i%977))
 	}
 	to := func(ctx context.Context, _, _ string, request []byte) ([]byte, error) {
-		b, err := HandlerOf(func(context.Context, int) ([]string, error) { return all, nil })(ctx, "n1", request)
+		b, err := NewHandler(func(context.Context, int) ([]string, error) { return all, nil })(ctx, "n1", request)
 		if err == nil && len(b) > limit {
 			err = fmt.Errorf("%d bytes are too many", len(b))
 		}
 		return b, err
 	}
-	got, err := Do[int, []string](t.Context(), to, "n2", "list", 1)
+	got, err := Method[int, []string]("list").Call(t.Context(), to, "n2", 1)
 	if err != nil || !slices.Equal(got, all) {
-		t.Errorf("Do() returned %d strings, want %d identical ones; error %v", len(got), len(all), err)
+		t.Errorf("Call() returned %d strings, want %d identical ones; error %v", len(got), len(all), err)
 	}
 }
