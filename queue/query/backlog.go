@@ -76,7 +76,7 @@ func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogRespons
 		if version.IsSame(last.version) {
 			return
 		}
-		state.EachMessage(r, "", func(m *state.Message) bool {
+		state.EachMessagePart(r, "", func(m *state.Message, _ bool) bool {
 			addToBacklog(m, domains)
 			return ctx.Err() == nil
 		})

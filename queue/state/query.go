@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"encoding/binary"
+	"math"
 	"slices"
 	"time"
 
@@ -97,17 +98,28 @@ func (l *loaded) message(s *shard) *Message {
 
 // assemble builds a message from its status and its encoded Accepted record.
 func assemble(r Reader, id mail.MessageID, st *status, record []byte) *loaded {
+	accepted := decodeAccepted(id, record)
+	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
+	return assemblePart(st, &accepted, 0, math.MaxUint32)
+}
+
+// decodeAccepted decodes the Accepted record of a queued message.
+func decodeAccepted(id mail.MessageID, record []byte) Record {
 	if record == nil {
 		panic("internal error: the envelope of message " + string(id) + " is missing from the queue's database")
 	}
-	accepted := decodeRow(keys.IDKey(keys.Message, id), record, describeRecord)
-	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
+	return decodeRow(keys.IDKey(keys.Message, id), record, describeRecord)
+}
+
+// assemblePart builds a message that has up to limit of its recipients, starting at first. The roster must be bound.
+func assemblePart(st *status, accepted *Record, first, limit uint32) *loaded {
 	l := &loaded{exemptEra: st.exemptEra, Message: Message{
-		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: st.roster.Recipients(),
+		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: st.roster.Recipients(first, limit),
 		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts, Reroutes: st.reroutes,
 	}}
-	for i, enveloped := range l.Accepted.Envelope.Recipients {
-		l.Recipients[i].Recipient = enveloped
+	enveloped := l.Accepted.Envelope.Recipients
+	for i := range min(len(l.Recipients), len(enveloped)-int(first)) {
+		l.Recipients[i].Recipient = enveloped[int(first)+i]
 	}
 	l.splitImportHold()
 	l.MarkHeldIfAllHeld()

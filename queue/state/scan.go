@@ -2,9 +2,12 @@ package state
 
 import (
 	"bytes"
+	"math"
 
 	"quorumta/mail"
+	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // This file reads many queued messages. A range scan costs far less per row than a lookup.
@@ -21,6 +24,20 @@ type messageRows struct {
 // EachMessage calls f for each queued message with an ID greater than above, in ascending order, until it returns
 // false. The messages are those that Load returns.
 func EachMessage(r Reader, above mail.MessageID, f func(*Message) bool) {
+	eachPart(r, above, math.MaxUint32, func(m *Message, _ bool) bool { return f(m) })
+}
+
+// partSize is the number of recipients that EachMessagePart holds in memory.
+const partSize = 4 * roster.SectionSize
+
+// EachMessagePart is like EachMessage, but passes a large message in consecutive parts, each with some of its recipients,
+// and sets last for the final one. Recipient numbers do not apply to a part, and it counts as held if its own recipients are.
+func EachMessagePart(r Reader, above mail.MessageID, f func(part *Message, last bool) bool) {
+	eachPart(r, above, partSize, f)
+}
+
+// eachPart implements EachMessagePart for parts of up to size recipients.
+func eachPart(r Reader, above mail.MessageID, size uint32, f func(part *Message, last bool) bool) {
 	s := readShard(r)
 	timeline := TimelineOf(r)
 	batch := make([]messageRows, 0, scanBatch)
@@ -28,11 +45,15 @@ func EachMessage(r Reader, above mail.MessageID, f func(*Message) bool) {
 		batch = readBatch(r, above, batch[:0])
 		for _, rows := range batch {
 			st := decodeRow([]byte(rows.id), rows.status, describeStatus)
-			l := assemble(r, rows.id, &st, rows.accepted)
-			l.Suspended = l.Suspended || s.suspends(l.exemptEra)
-			timeline.convertMessage(&l.Message)
-			if !f(&l.Message) {
-				return
+			accepted := decodeAccepted(rows.id, rows.accepted)
+			st.roster.Bind(rows.id, roster.Source{Rows: r, In: new(codec.Fields)})
+			for first, last := uint32(0), false; !last; first += size {
+				m := assemblePart(&st, &accepted, first, size).message(&s)
+				timeline.convertMessage(m)
+				last = st.roster.Count()-first <= size
+				if !f(m, last) {
+					return
+				}
 			}
 		}
 		if len(batch) < scanBatch {

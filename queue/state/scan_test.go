@@ -2,8 +2,11 @@ package state
 
 import (
 	"reflect"
+	"strconv"
+	"testing"
 
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 // checkScans compares the bulk readers with Load and History, and sends the messages through their wire form.
@@ -32,6 +35,32 @@ func checkScans(t failer, r Reader) {
 		}
 		if history, _ := History(r, id); !reflect.DeepEqual(histories[i], history) {
 			t.Fatalf("QueuedHistories() has %+v for %s, want %+v", histories[i], id, history)
+		}
+	}
+}
+
+func TestPartsAddUpToMessage(t *testing.T) {
+	for _, count := range []int{1, partSize, partSize + 1, 3 * partSize} {
+		s, id := mapStore{}, messageOf(3)
+		to := make([]mail.Recipient, count)
+		for i := range to {
+			to[i].Address = mail.Address{Local: strconv.Itoa(i), Domain: "list.example"}
+		}
+		events := []event.Event{
+			&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: to}},
+			&event.Claimed{Number: 1, Recipients: []uint32{uint32(count - 1)}},
+		}
+		Apply(s, s, 1, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: epoch, Events: events}}})
+		var got []Recipient
+		EachMessagePart(s, "", func(part *Message, last bool) bool {
+			got = append(got, part.Recipients...)
+			if len(part.Recipients) > partSize || last != (len(got) == count) {
+				t.Errorf("%d recipients: a part of %d ends at %d with last = %t", count, len(part.Recipients), len(got), last)
+			}
+			return true
+		})
+		if m, ok := Load(s, id); !ok || !reflect.DeepEqual(got, m.Recipients) {
+			t.Errorf("%d recipients: the parts differ from the message", count)
 		}
 	}
 }

@@ -86,8 +86,14 @@ func (s *sampler) scanBatch(k *Collector, shard uint16) {
 			c.version = version
 		}
 		left := readAtOnce
-		state.EachMessage(r, c.after, func(m *state.Message) bool {
-			s.countQueued(c.inProgress, m)
+		names := map[Name]bool{}
+		state.EachMessagePart(r, c.after, func(m *state.Message, last bool) bool {
+			s.addRecipientNames(names, m)
+			if !last {
+				return true
+			}
+			s.countQueued(c.inProgress, m, names)
+			names = map[Name]bool{}
 			c.after = m.Accepted.ID
 			left--
 			return left > 0
@@ -98,16 +104,19 @@ func (s *sampler) scanBatch(k *Collector, shard uint16) {
 	})
 }
 
-// countQueued counts a queued message once under each of its names.
-func (s *sampler) countQueued(to *bucket, m *state.Message) {
-	names := map[Name]bool{}
-	for _, n := range s.originNames(&m.Accepted) {
-		names[n] = true
-	}
+// addRecipientNames adds the domains and hosts of the queued recipients of m to names.
+func (s *sampler) addRecipientNames(names map[Name]bool, m *state.Message) {
 	for i := range m.Recipients {
 		if r := &m.Recipients[i]; r.Phase.IsQueued() {
 			names[s.internName(Domain, r.Address.Domain)], names[s.internName(Host, r.Host)] = true, true
 		}
+	}
+}
+
+// countQueued counts a queued message once under each name of its origin, and under the names of its recipients.
+func (s *sampler) countQueued(to *bucket, m *state.Message, names map[Name]bool) {
+	for _, n := range s.originNames(&m.Accepted) {
+		names[n] = true
 	}
 	for n := range names {
 		if n.Text != "" {

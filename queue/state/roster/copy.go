@@ -1,12 +1,13 @@
 package roster
 
-// Recipients returns a copy of all recipients. It unloads each section afterward, so that a large roster is never in
-// memory twice. The roster must have no unwritten changes.
-func (ro *Roster) Recipients() []Recipient {
-	list := make([]Recipient, ro.count)
-	for n := range ro.count {
+// Recipients returns a copy of up to limit recipients, starting at first. It unloads each section afterward, so that a
+// large roster is never in memory twice. The roster must have no unwritten changes.
+func (ro *Roster) Recipients(first, limit uint32) []Recipient {
+	list := make([]Recipient, min(limit, ro.count-first))
+	for i := range list {
+		n := first + uint32(i)
 		r, _ := ro.At(n)
-		list[n] = *r
+		list[i] = *r
 		if ro.Chunked() && n%SectionSize == SectionSize-1 {
 			ro.sections[n/SectionSize].chunks = nil
 		}
