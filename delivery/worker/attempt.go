@@ -116,11 +116,14 @@ func (p *Pool) NewAttempt(q *queue.Leader, m *state.Message, recipients []uint32
 		pool: p, leader: q, recipients: recipients, startedAt: p.o.Now(),
 		Attempt: outcome.Attempt{
 			Message: m, By: p.o.Process, Term: q.Term(),
-			Content: func() (io.ReadCloser, error) {
-				return q.Open(&m.Accepted)
-			},
+			Content: contentOpener(q, m),
 		},
 	}
+}
+
+// contentOpener returns the value of outcome.Attempt.Content for m.
+func contentOpener(q *queue.Leader, m *state.Message) func() (io.ReadCloser, error) {
+	return func() (io.ReadCloser, error) { return q.Open(&m.Accepted) }
 }
 
 // SetRoute stores the routing result in the attempt.

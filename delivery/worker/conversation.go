@@ -222,7 +222,7 @@ func (c *conversation) record(step *delegation.Step) bool {
 		return false
 	}
 	a.adoptReport(report)
-	late := a.newLateRecorder()
+	late := a.newLateRecorder(verdicts)
 	for i := range verdicts {
 		v := &verdicts[i]
 		switch {

@@ -301,7 +301,7 @@ func (d *delegatedJob) recordFailures() {
 		d.causes(d.ticket.Cause.Key).FailedEverywhere(d.ticket.Failure)
 	}
 	for record, verdicts := range chosen {
-		d.recordDueTime((*record)(verdicts))
+		d.recordDueTime((*record)(d.m, verdicts))
 	}
 }
 

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"strings"
-	"time"
 
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
@@ -67,9 +66,6 @@ type Ticket struct {
 	breaker *breaker.Breaker
 	refused map[uint32]mail.Reply
 }
-
-// Recorder commits verdicts, and returns when a recipient is next due or the zero time.
-type Recorder func([]outcome.Verdict) time.Time
 
 // EncodeVerdict returns the wire form of v.
 func EncodeVerdict(v *outcome.Verdict, dependsOnNode bool) delegation.Verdict {

@@ -295,27 +295,7 @@ func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *T
 		p.causes(f.Cause.Key).HelperLost(f.Cause.Domain)
 		return nil
 	}
-	return &Ticket{Failure: f, verdicts: verdicts, record: a.newLateRecorder()}
-}
-
-// newLateRecorder returns a function that records verdicts of the attempt after its claim has ended.
-func (a *Attempt) newLateRecorder() Recorder {
-	late := a.pool.NewAttempt(a.leader, a.Message, nil)
-	late.Attempt = a.Attempt
-	late.hosts = a.hosts
-	late.failed = a.failed
-	late.egressSettings = a.egressSettings
-	late.ownRetryTime = a.ownRetryTime
-	late.spanContext = a.spanContext
-	late.routeSpan = a.routeSpan
-	late.site = a.site
-	took := a.pool.o.Now().Sub(a.startedAt)
-	return func(verdicts []outcome.Verdict) time.Time {
-		late.startedAt = late.pool.o.Now().Add(-took)
-		again := late.Record(verdicts)
-		late.shortenBackoff(verdicts, again)
-		return again
-	}
+	return &Ticket{Failure: f, verdicts: verdicts, record: a.newLateRecorder(verdicts)}
 }
 
 // shortenBackoff lets the attempt's destination be tried when the retry rules say so. An early retry waits for the

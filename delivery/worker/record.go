@@ -105,15 +105,23 @@ func (a *Attempt) returnIfInconclusive(verdicts []outcome.Verdict) {
 	}
 	change := "the message's encryption key was removed"
 	if !a.leader.LacksKey(&a.Message.Accepted) {
-		change = "the message was rerouted"
+		change = rerouteChange
 		inconclusive = a.leader.Rerouted(a.Message, inconclusive)
 	}
 	for i, v := range verdicts {
 		if slices.Contains(inconclusive, v.Recipient) {
-			cause := mail.Reply{Text: change + " during the attempt, which ended with: " + v.Reply.String()}
-			verdicts[i] = outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: cause}
+			verdicts[i] = returnedAfterChange(change, &v)
 		}
 	}
+}
+
+// rerouteChange is the change that an operator's reroute makes, for returnedAfterChange.
+const rerouteChange = "the message was rerouted"
+
+// returnedAfterChange returns the verdict that replaces v after a change has made it inconclusive.
+func returnedAfterChange(change string, v *outcome.Verdict) outcome.Verdict {
+	cause := mail.Reply{Text: change + " during the attempt, which ended with: " + v.Reply.String()}
+	return outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: cause}
 }
 
 // recordInDoubt marks the attempt as in doubt when no other outcome can be recorded. Otherwise its recipients
