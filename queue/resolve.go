@@ -105,9 +105,24 @@ func (q *Queue) recordInterruption(ctx context.Context, g event.Group) {
 			late.Recipients = append(late.Recipients, recipients...)
 		}
 	}
-	if late.Number > 0 && q.o.Level() >= event.RecipientsVersion {
+	if late.Number == 0 || q.o.Level() < event.RecipientsVersion {
+		return
+	}
+	possible := true // also without a replica
+	_ = q.shards.View(g.ID.Shard(), func(r state.Reader) { possible = mayBeInterrupted(r, g.ID, late) })
+	if possible {
 		q.shards.Propose(ctx, g.ID.Shard(), event.Group{ID: g.ID, Events: []event.Event{late}})
 	}
+}
+
+// mayBeInterrupted reports whether an operator may have removed or bounced a recipient of a late return. Applying one
+// reads the whole history, so the lost attempts of a mailing would otherwise stall its shard.
+func mayBeInterrupted(r state.Reader, id mail.MessageID, late *event.Returned) bool {
+	return slices.ContainsFunc(late.Recipients, func(n uint32) bool {
+		p, queued := state.LoadProgress(r, id, n)
+		lagging := p.InFlightIn() == late.Number // this replica has yet to learn what ended the attempt
+		return !queued || lagging || p.Phase == state.Removed || p.Phase == state.Bounced
+	})
 }
 
 // outcomeGroup converts an outcome to the event group that records it.
