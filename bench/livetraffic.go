@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
+	"quorumta/internal/system/ctxtime"
 )
 
 // liveDomain receives new mail that is unrelated to the backlog.
@@ -94,12 +94,12 @@ func (l *liveTraffic) measureDelays(ctx context.Context, d time.Duration) ([]tim
 func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, total int64, drained func() int64) error {
 	const inFlight = 1000
 	for drained() < inFlight {
-		if err := proc.Sleep(ctx, 50*time.Millisecond); err != nil {
+		if err := ctxtime.Wait(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 	}
 	before, start := drained(), time.Now()
-	if err := proc.Sleep(ctx, d); err != nil {
+	if err := ctxtime.Wait(ctx, d); err != nil {
 		return err
 	}
 	rateAlone := float64(drained()-before) / time.Since(start).Seconds()

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 )
 
 // A script uses new credentials at once, and a load balancer may send it to any node.
 func TestAccessChangesApplyOnEveryRunningNodeAtOnce(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		running := []string{"n1", "n2", "n3"}
-		expectRole := func(secret []byte, want cluster.Role) {
+		expectRole := func(secret []byte, want control.Role) {
 			for _, name := range running {
 				if role := w.node(name).AccessOfToken(secret).Role; role != want {
 					w.t.Errorf("on %s, the token %q has the role %q, want %q", name, secret, role, want)
@@ -29,12 +29,12 @@ func TestAccessChangesApplyOnEveryRunningNodeAtOnce(t *testing.T) {
 		}
 		grantAndRevoke := func(via string, secret []byte) {
 			hash := sha256.Sum256(secret)
-			access := cluster.Access{Name: "ann", Role: cluster.RoleViewer, Hash: hash[:], Token: true, Expires: time.Now().Add(time.Hour).Unix()}
+			access := control.Access{Name: "ann", Role: control.RoleViewer, Hash: hash[:], Token: true, Expires: time.Now().Add(time.Hour).Unix()}
 			if err := w.node(via).Grant(w.t.Context(), access); err != nil {
 				w.t.Fatal(err)
 			}
 			confirm(via)
-			expectRole(secret, cluster.RoleViewer)
+			expectRole(secret, control.RoleViewer)
 			if err := w.node(via).Revoke(w.t.Context(), "ann", "root"); err != nil {
 				w.t.Fatal(err)
 			}

@@ -60,42 +60,29 @@ func (n *Node) shutDownAsRemoved(incarnation string) {
 // means that the CA in the options is trusted.
 func (n *Node) Authorities() [][]byte { return n.clusterMap.Current().Authorities }
 
-// Role is an administrator's permission level.
-type Role = control.Role
-
-// The viewer, operator and admin roles.
-const (
-	RoleViewer   = control.RoleViewer
-	RoleOperator = control.RoleOperator
-	RoleAdmin    = control.RoleAdmin
-)
-
-// LimitedAccessVersion is the first format version in which access can be limited to applications.
-const LimitedAccessVersion = control.LimitedAccessVersion
-
 // RoleOf returns the role that a certificate has on the admin port, or "" if it has none. Members have the
 // admin role, except for restricted witnesses.
-func (n *Node) RoleOf(cert *x509.Certificate) Role { return n.AccessOf(cert).Role }
+func (n *Node) RoleOf(cert *x509.Certificate) control.Role { return n.AccessOf(cert).Role }
 
 // AccessOf returns the role of a certificate, the applications to which it is limited, and its privileges for them.
-func (n *Node) AccessOf(cert *x509.Certificate) Access {
+func (n *Node) AccessOf(cert *x509.Certificate) control.Access {
 	m := n.clusterMap.Current().Map
 	c := control.ReadCertificate(cert)
 	if m.Version == 0 || len(m.Members) == 0 {
 		// Without a map, a node with keys cannot tell which of the configured members are witnesses.
 		_, known := m.Member(c.Name)
 		if _, member := n.o.Members[c.Name]; member && !c.Person && (known || c.Name == n.o.Name || !n.wantsKeys()) {
-			return Access{Role: RoleAdmin}
+			return control.Access{Role: control.RoleAdmin}
 		}
 	}
 	hash := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	now := time.Now()
 	grant := m.RoleByHash(hash[:], false, now)
-	return Access{Role: m.RoleOf(c, hash[:], now), Applications: grant.Applications, Allow: grant.Allow}
+	return control.Access{Role: m.RoleOf(c, hash[:], now), Applications: grant.Applications, Allow: grant.Allow}
 }
 
 // AccessOfToken returns the access that a token grants, or the zero value if it grants none.
-func (n *Node) AccessOfToken(secret []byte) Access {
+func (n *Node) AccessOfToken(secret []byte) control.Access {
 	hash := sha256.Sum256(secret)
 	return n.clusterMap.Current().RoleByHash(hash[:], true, time.Now())
 }
@@ -112,16 +99,10 @@ func (n *Node) certificate() control.Certificate {
 	return c
 }
 
-// Access is an administrator's permission to use the admin port.
-type Access = control.Access
-
 // AuthorityPool returns the CAs that the members trust. Nil means that the CA in the options is trusted.
 func (n *Node) AuthorityPool() *x509.CertPool { return wire.Pool(n.Authorities()) }
 
 // HasTokens reports whether any administrator has an access token.
 func (n *Node) HasTokens() bool {
-	return slices.ContainsFunc(n.clusterMap.Current().Access, func(a Access) bool { return a.Token })
+	return slices.ContainsFunc(n.clusterMap.Current().Access, func(a control.Access) bool { return a.Token })
 }
-
-// Backdating is how long before its issue time a cluster certificate becomes valid.
-const Backdating = control.Backdating

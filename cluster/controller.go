@@ -7,6 +7,9 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
+	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
+	"quorumta/cluster/wire"
 	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 )
@@ -15,8 +18,8 @@ const methodCommand rpc.Method[controller.Command, struct{}] = "cluster.order"
 
 // Results of applying an entry in the control group.
 const (
-	resultApplied  Result = 1
-	resultRejected Result = 2
+	resultApplied  fold.Result = 1
+	resultRejected fold.Result = 2
 )
 
 // controlMachine is the state machine of the control group. It applies changes to the cluster map.
@@ -27,13 +30,13 @@ type controlMachine struct {
 }
 
 // Apply implements Machine.
-func (c *controlMachine) Apply(view View, batch Batch, entry Entry) []Result {
+func (c *controlMachine) Apply(view fold.View, batch fold.Batch, entry fold.Entry) []fold.Result {
 	m, ok := controller.Apply(view, batch, entry.Index, entry.Data)
 	if !ok {
-		return []Result{resultRejected}
+		return []fold.Result{resultRejected}
 	}
 	c.applied = &m
-	return []Result{resultApplied}
+	return []fold.Result{resultApplied}
 }
 
 // Publish implements Machine. A map is published only after it is stored, so that the content of the
@@ -52,13 +55,13 @@ func (c *controlMachine) Lead(uint64) {}
 func (c *controlMachine) Unlead() {}
 
 // Skipped implements Machine. A skipped change has no effect.
-func (c *controlMachine) Skipped(View, Batch, Entry) []Result { return nil }
+func (c *controlMachine) Skipped(fold.View, fold.Batch, fold.Entry) []fold.Result { return nil }
 
 // Restored implements Machine.
 func (c *controlMachine) Restored() {}
 
 // Empty implements Machine. The control group is never deleted.
-func (c *controlMachine) Empty(View) bool { return false }
+func (c *controlMachine) Empty(fold.View) bool { return false }
 
 // Checksum implements Machine.
 func (c *controlMachine) Checksum() uint64 { return 0 }
@@ -109,18 +112,18 @@ func (n *Node) newController() *controller.Controller {
 		Sight: n.observe(),
 		Ask: func(ctx context.Context, leader string, o controller.Command) error {
 			if n.Map().Restricted(leader) { // a command can contain secrets
-				return errmark.With(fmt.Errorf("the witness %s is still handing over the control group", leader), ErrNotLeader)
+				return errmark.With(fmt.Errorf("the witness %s is still handing over the control group", leader), group.ErrNotLeader)
 			}
 			_, err := methodCommand.Call(ctx, n.Call, leader, o)
 			return err
 		},
 		Again: func(err error) bool {
-			return errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknownOutcome) || errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoSuchShard)
+			return errors.Is(err, group.ErrNotLeader) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, wire.ErrUnreachable) || errors.Is(err, ErrNoSuchShard)
 		},
-		NotLeader: ErrNotLeader,
+		NotLeader: group.ErrNotLeader,
 		Now:       n.Now,
 		Ring:      n.ring,
-		Content:   func(x Item) ([]byte, error) { return n.localContent(x.Number) },
+		Content:   func(x control.Item) ([]byte, error) { return n.localContent(x.Number) },
 		Log:       n.o.Log,
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"quorumta/cluster/controller"
 	"quorumta/cluster/group/fold"
 	"quorumta/cluster/store"
+	"quorumta/cluster/store/rows"
 )
 
 // observedMachine calls observe after each entry, before its batch is stored.
@@ -20,7 +21,7 @@ type observedMachine struct {
 	observe func()
 }
 
-func (m observedMachine) Apply(view View, batch Batch, entry Entry) []Result {
+func (m observedMachine) Apply(view fold.View, batch fold.Batch, entry fold.Entry) []fold.Result {
 	defer m.observe()
 	return m.controlMachine.Apply(view, batch, entry)
 }
@@ -56,7 +57,7 @@ func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
 		Machine: observedMachine{&controlMachine{node: node}, func() { requireVersion("during the batch", 0) }},
 		State:   state,
 		Durable: func(uint64) error { return nil },
-		Kept:    func(*raft.Log) (ref store.Ref, kept bool) { return ref, false },
+		Kept:    func(*raft.Log) (ref rows.Ref, kept bool) { return ref, false },
 		Applied: func(time.Duration, int) {},
 		Log:     log,
 	}).Apply(&raft.Log{Index: 1, Term: 1, Type: raft.LogCommand, Data: change})

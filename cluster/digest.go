@@ -11,20 +11,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/digest"
+	"quorumta/cluster/group"
 	"quorumta/internal/system/rpc"
 )
 
-// ShardDigest is the result of comparing the replicas of a shard.
-type ShardDigest = digest.Shard
-
-// ReplicaDigest is the digest reported by one replica.
-type ReplicaDigest = digest.Replica
-
 // Digest compares the replicas of every shard; if deep is set, it compares their complete states. It only
 // reports differences. Only the periodic background comparisons act on them.
-func (n *Node) Digest(ctx context.Context, deep bool) ([]ShardDigest, error) {
+func (n *Node) Digest(ctx context.Context, deep bool) ([]digest.Shard, error) {
 	shards := n.Shards()
-	digests := make([]ShardDigest, len(shards))
+	digests := make([]digest.Shard, len(shards))
 	var queries sync.WaitGroup
 	for i, shard := range shards {
 		queries.Go(func() { digests[i] = n.compareShard(ctx, digest.Request{Shard: shard, Deep: deep}) })
@@ -35,19 +30,19 @@ func (n *Node) Digest(ctx context.Context, deep bool) ([]ShardDigest, error) {
 
 // compareShard requests a comparison of a shard's replicas from its leader. It retries for as long as an
 // election may take, so that a leadership change is not reported as a failure.
-func (n *Node) compareShard(ctx context.Context, r digest.Request) ShardDigest {
+func (n *Node) compareShard(ctx context.Context, r digest.Request) digest.Shard {
 	const election, pause = 3 * time.Second, 50 * time.Millisecond
 	for end := time.Now().Add(election); ; time.Sleep(pause) {
-		failed := ReplicaDigest{Node: n.o.Name, Error: "the shard has no leader"}
+		failed := digest.Replica{Node: n.o.Name, Error: "the shard has no leader"}
 		if leader := n.Leader(r.Shard); leader != "" {
 			d, err := digest.CompareRPC.Call(ctx, n.Call, leader, r)
 			if err == nil {
 				return d
 			}
-			failed = ReplicaDigest{Node: leader, Error: err.Error()}
+			failed = digest.Replica{Node: leader, Error: err.Error()}
 		}
 		if ctx.Err() != nil || time.Now().After(end) {
-			return ShardDigest{ID: r.Shard, Replicas: []ReplicaDigest{failed}}
+			return digest.Shard{ID: r.Shard, Replicas: []digest.Replica{failed}}
 		}
 	}
 }
@@ -71,7 +66,7 @@ func (c comparedReplicas) At(ctx context.Context, shard uint16, checkpoint []byt
 		return at, err
 	}
 	if s := r.Status(); s.Stopped != "" {
-		return at, fmt.Errorf("%w: %s", ErrStopped, s.Stopped)
+		return at, fmt.Errorf("%w: %s", group.ErrStopped, s.Stopped)
 	}
 	d, err := r.DigestAt(ctx, checkpoint)
 	return digest.Replica{Applied: d.Applied, Chain: d.Chain, SHA256: d.SHA256}, err

@@ -121,9 +121,9 @@ func (n *Node) Accepting(shard ShardID) error {
 	case s.Retiring:
 		return fmt.Errorf("shard %d: %w", shard, ErrShardRetiring)
 	case n.failure() != nil || n.Waiting() != nil:
-		return errmark.With(cmp.Or(n.failure(), n.Waiting(), ErrStarting), ErrNotLeader)
+		return errmark.With(cmp.Or(n.failure(), n.Waiting(), ErrStarting), group.ErrNotLeader)
 	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
-		return errmark.With(errors.New("this node's disk is too slow to accept mail for the shard"), ErrNotLeader)
+		return errmark.With(errors.New("this node's disk is too slow to accept mail for the shard"), group.ErrNotLeader)
 	}
 	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
 		return err
@@ -197,12 +197,12 @@ func (n *Node) checkLeaderReachable(shard ShardID) error {
 	if leader := n.Leader(shard); leader != n.o.Name {
 		// A replica that has just started suspects its leader late or not at all, so silence counts too.
 		if !n.isResponsive(leader) || (open && (r.LeaderFailed() || (r.Silent(time.Second) && n.peers.Overdue(leader)))) {
-			return errmark.With(errors.New("the shard has no reachable leader"), ErrNotLeader)
+			return errmark.With(errors.New("the shard has no reachable leader"), group.ErrNotLeader)
 		}
 		return nil
 	}
 	if !open || !r.MayPropose() {
-		return errmark.With(errors.New("this node leads the shard, but is still taking over or has lost contact with a quorum"), ErrNotLeader)
+		return errmark.With(errors.New("this node leads the shard, but is still taking over or has lost contact with a quorum"), group.ErrNotLeader)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (n *Node) servePromises(_ context.Context, r promisesRequest) (group.Promis
 func (n *Node) AwaitExclusive(ctx context.Context, shard ShardID, term uint64) error {
 	g, err := localOf(n).group(shard)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrNotLeader, err)
+		return fmt.Errorf("%w: %w", group.ErrNotLeader, err)
 	}
 	return g.AwaitExclusive(ctx, term)
 }

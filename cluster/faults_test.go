@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group"
 	"quorumta/internal/test/testenv"
 )
 
@@ -116,14 +117,14 @@ func partitionLeader(t *testing.T) (elapsed time.Duration) {
 			w.t.Error("no new leader was elected within 20s")
 		}
 		elapsed = followed
-		if err := <-outcome; !errors.Is(err, cluster.ErrUnknownOutcome) {
+		if err := <-outcome; !errors.Is(err, group.ErrUnknownOutcome) {
 			w.t.Errorf("Propose() in flight = %v, want ErrUnknownOutcome", err)
 		}
-		if _, err := w.node("n1").Propose(w.t.Context(), 1, term, []byte("c=1")); !errors.Is(err, cluster.ErrNotLeader) {
+		if _, err := w.node("n1").Propose(w.t.Context(), 1, term, []byte("c=1")); !errors.Is(err, group.ErrNotLeader) {
 			w.t.Errorf("Propose() in the old term = %v, want ErrNotLeader", err)
 		}
 		w.within(2*time.Second, "the minority has noticed that nobody answers, and accepts nothing", func() bool {
-			return errors.Is(w.node("n1").Accepting(1), cluster.ErrNotLeader)
+			return errors.Is(w.node("n1").Accepting(1), group.ErrNotLeader)
 		})
 		w.net.Heal()
 		w.put(1, "d=1")
@@ -362,7 +363,7 @@ func TestPanicInApplyStopsOnlyTheShard(t *testing.T) {
 			return !slices.ContainsFunc(w.names, func(n string) bool { _, ok := w.get(n, 1, "a"); return !ok })
 		})
 		leader := w.leader(1)
-		if err := w.try(leader, 1, "panic"); !errors.Is(err, cluster.ErrUnknownOutcome) {
+		if err := w.try(leader, 1, "panic"); !errors.Is(err, group.ErrUnknownOutcome) {
 			w.t.Errorf("Propose() of a panicking entry = %v, want ErrUnknownOutcome", err)
 		}
 		w.within(5*time.Second, "the replica has stopped", func() bool {
@@ -377,7 +378,7 @@ func TestPanicInApplyStopsOnlyTheShard(t *testing.T) {
 				w.t.Errorf("%s: value applied before the panic = %q, want 1", name, v)
 			}
 		}
-		if err := w.try(leader, 1, "b=1"); !errors.Is(err, cluster.ErrNotLeader) {
+		if err := w.try(leader, 1, "b=1"); !errors.Is(err, group.ErrNotLeader) {
 			w.t.Errorf("Propose() to a stopped shard = %v, want ErrNotLeader", err)
 		}
 		w.put(2, "b=1")
@@ -485,8 +486,8 @@ func TestReplicaOnFullDiskPausesAndCatchesUp(t *testing.T) {
 
 func TestOversizedEntryIsRejected(t *testing.T) {
 	inWorld(t, 1, 1, func(w *world) {
-		w.put(1, "a="+strings.Repeat("x", cluster.MaxEntry-2))
-		if err := w.try("n1", 1, strings.Repeat("x", cluster.MaxEntry+1)); !errors.Is(err, cluster.ErrTooLarge) {
+		w.put(1, "a="+strings.Repeat("x", group.MaxEntry-2))
+		if err := w.try("n1", 1, strings.Repeat("x", group.MaxEntry+1)); !errors.Is(err, group.ErrTooLarge) {
 			w.t.Errorf("Propose() of MaxEntry+1 bytes = %v, want ErrTooLarge", err)
 		}
 		if _, err := w.node("n1").Propose(w.t.Context(), 2, 1, nil); !errors.Is(err, cluster.ErrNoSuchShard) {
@@ -518,9 +519,9 @@ func TestLargeEntriesAreThrottled(t *testing.T) {
 		refused := 0
 		for range 6 {
 			switch err := <-errs; {
-			case errors.Is(err, cluster.ErrNotLeader):
+			case errors.Is(err, group.ErrNotLeader):
 				refused++
-			case !errors.Is(err, cluster.ErrUnknownOutcome):
+			case !errors.Is(err, group.ErrUnknownOutcome):
 				w.t.Errorf("Propose() = %v, want ErrNotLeader or ErrUnknownOutcome", err)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/cluster/group"
 	"quorumta/internal/system/errmark"
 )
 
@@ -56,7 +57,7 @@ func (n *Node) shutDown(err error) {
 // failure returns an error wrapping ErrStopped once fatal or shutDown has been called, and nil before.
 func (n *Node) failure() error {
 	if err := n.health.failed.Load(); err != nil {
-		return errmark.With(fmt.Errorf("this node has stopped: %w", *err), ErrStopped)
+		return errmark.With(fmt.Errorf("this node has stopped: %w", *err), group.ErrStopped)
 	}
 	return nil
 }

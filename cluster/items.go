@@ -21,12 +21,6 @@ const (
 	methodStoredContent rpc.Method[uint64, storedItem] = "cluster.stored_content"
 )
 
-// Item describes a versioned cluster object, such as a configuration or a certificate.
-type Item = control.Item
-
-// ErrVersionConflict means that another version of the item was stored concurrently.
-var ErrVersionConflict = control.ErrVersionConflict
-
 // ErrNoContent means that no reachable member has the item's content. The caller can retry.
 var ErrNoContent = errors.New("no reachable member has a copy of the requested configuration, certificate or token")
 
@@ -34,14 +28,14 @@ var ErrNoContent = errors.New("no reachable member has a copy of the requested c
 // it is out of date, Keep fails with ErrVersionConflict. Only the newest versions of each name are retained, up to
 // keep. The cluster map lists them, so every member learns of the change through MapChanged. With encryption on,
 // the content is stored encrypted. If x.Key is set, content is already encrypted with that key, and x has its Hash.
-func (n *Node) Keep(ctx context.Context, x Item, content []byte, before uint64, keep int) error {
+func (n *Node) Keep(ctx context.Context, x control.Item, content []byte, before uint64, keep int) error {
 	return n.controller.Submit(ctx, controller.Command{Act: controller.StoreItem, Item: &x, Content: content, Index: before, Count: keep})
 }
 
 // Content returns an item's decrypted content from this node or another one, after verifying its hash. Every error
 // wraps ErrNoContent. It also wraps ErrVersionConflict if a newer version has replaced the item, which can happen
 // at any time after the caller has read the map. MapChanged then announces the newer version.
-func (n *Node) Content(ctx context.Context, x Item) (content []byte, err error) {
+func (n *Node) Content(ctx context.Context, x control.Item) (content []byte, err error) {
 	if x.Unreadable() { // MapChanged announces the item again once it is readable
 		return nil, errmark.With(fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}), ErrNoContent)
 	}
@@ -60,7 +54,7 @@ func (n *Node) Content(ctx context.Context, x Item) (content []byte, err error) 
 
 // StoredContent is like Content, for a backup. With encryption on, the result is encrypted. This node needs a key
 // only for an item that the cluster has not encrypted yet.
-func (n *Node) StoredContent(ctx context.Context, x Item) ([]byte, error) {
+func (n *Node) StoredContent(ctx context.Context, x control.Item) ([]byte, error) {
 	if x.Key != 0 {
 		var s storedItem
 		err := n.fetchItem(x, func(from string) (err error) {
@@ -87,11 +81,11 @@ func (n *Node) StoredContent(ctx context.Context, x Item) ([]byte, error) {
 
 // fetchItem calls fetch for this node and then for each other live member, until it succeeds. It returns the errors
 // that Content documents.
-func (n *Node) fetchItem(x Item, fetch func(from string) error) error {
+func (n *Node) fetchItem(x control.Item, fetch func(from string) error) error {
 	own := fetch(n.o.Name)
 	err := own
 	for _, other := range n.Nodes() {
-		if err == nil || errors.Is(err, ErrVersionConflict) {
+		if err == nil || errors.Is(err, control.ErrVersionConflict) {
 			break
 		}
 		if other.Alive && other.Name != n.o.Name {
@@ -101,8 +95,8 @@ func (n *Node) fetchItem(x Item, fetch func(from string) error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, ErrVersionConflict):
-		err = errmark.With(ErrVersionConflict, ErrNoContent)
+	case errors.Is(err, control.ErrVersionConflict):
+		err = errmark.With(control.ErrVersionConflict, ErrNoContent)
 	case errors.Is(own, encryption.ErrNoKey):
 		err = errmark.With(own, ErrNoContent)
 	case !errors.Is(err, ErrNoContent):
@@ -128,8 +122,8 @@ func (n *Node) localContent(number uint64) ([]byte, error) {
 
 // storedItem is an item and its content as a replica of the control group stores them.
 type storedItem struct {
-	Item    Item   `json:"item"`
-	Content []byte `json:"content"`
+	Item    control.Item `json:"item"`
+	Content []byte       `json:"content"`
 }
 
 // readItem reads the item with the given number from this node's replica of the control group.
@@ -140,12 +134,12 @@ func (n *Node) readItem(number uint64) (storedItem, error) {
 	}
 	defer done()
 	m := controller.Read(view) // the node's copy of the map may be older or newer
-	i := slices.IndexFunc(m.Items, func(x Item) bool { return x.Number == number })
+	i := slices.IndexFunc(m.Items, func(x control.Item) bool { return x.Number == number })
 	switch content, ok := controller.Content(view, number); {
 	case ok && i >= 0:
 		return storedItem{m.Items[i], slices.Clone(content)}, nil
 	case i < 0 && m.Version > number:
-		return storedItem{}, ErrVersionConflict
+		return storedItem{}, control.ErrVersionConflict
 	}
 	return storedItem{}, ErrNoContent
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 )
 
 // A caller reads the map and then an item's content, so the item may be replaced in between. Every node must
@@ -14,16 +15,16 @@ import (
 func TestReplacedItemIsNotReportedAsMissing(t *testing.T) {
 	inWorld(t, 4, 1, func(w *world) {
 		w.put(1, "ready=1")
-		keep := func(text string, before cluster.Item) (x cluster.Item) {
+		keep := func(text string, before control.Item) (x control.Item) {
 			w.within(time.Minute, "the item is stored", func() bool {
-				return w.node("n1").Keep(w.t.Context(), cluster.Item{Name: "token"}, []byte(text), before.Number, 1) == nil
+				return w.node("n1").Keep(w.t.Context(), control.Item{Name: "token"}, []byte(text), before.Number, 1) == nil
 			})
 			time.Sleep(5 * time.Second) // until every replica has applied it
 			return w.node("n1").Map().Newest("token")
 		}
-		old := keep("old", cluster.Item{})
+		old := keep("old", control.Item{})
 		current := keep("current", old)
-		future := cluster.Item{Name: "token", Number: current.Number + 1000}
+		future := control.Item{Name: "token", Number: current.Number + 1000}
 		if !slices.ContainsFunc(w.names, func(name string) bool {
 			_, err := w.node(name).Row(0, []byte("map"))
 			return err != nil
@@ -35,10 +36,10 @@ func TestReplacedItemIsNotReportedAsMissing(t *testing.T) {
 			if content, err := node.Content(w.t.Context(), current); err != nil || string(content) != "current" {
 				w.t.Errorf("%s: Content(current) = %q, %v", name, content, err)
 			}
-			if _, err := node.Content(w.t.Context(), old); !errors.Is(err, cluster.ErrVersionConflict) || !errors.Is(err, cluster.ErrNoContent) {
+			if _, err := node.Content(w.t.Context(), old); !errors.Is(err, control.ErrVersionConflict) || !errors.Is(err, cluster.ErrNoContent) {
 				w.t.Errorf("%s: Content(old) = %v, want ErrOvertaken and ErrNoContent", name, err)
 			}
-			if _, err := node.Content(w.t.Context(), future); errors.Is(err, cluster.ErrVersionConflict) || !errors.Is(err, cluster.ErrNoContent) {
+			if _, err := node.Content(w.t.Context(), future); errors.Is(err, control.ErrVersionConflict) || !errors.Is(err, cluster.ErrNoContent) {
 				w.t.Errorf("%s: Content(future) = %v, want only ErrNoContent", name, err)
 			}
 		}

@@ -61,11 +61,11 @@ func (w *world) awaitActive(id encryption.KeyID) {
 }
 
 // keepItem stores the first version of an item through a node, and returns it once that node knows it.
-func (w *world) keepItem(through, name, content string) cluster.Item {
+func (w *world) keepItem(through, name, content string) control.Item {
 	w.t.Helper()
 	node := w.node(through)
 	w.within(time.Minute, "the item is stored", func() bool {
-		_ = node.Keep(w.t.Context(), cluster.Item{Name: name}, []byte(content), 0, 1)
+		_ = node.Keep(w.t.Context(), control.Item{Name: name}, []byte(content), 0, 1)
 		return node.Map().Newest(name).Number != 0
 	})
 	return node.Map().Newest(name)

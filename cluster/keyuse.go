@@ -8,6 +8,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
+	"quorumta/cluster/group/fold"
 	"quorumta/cluster/peers"
 	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/encryption"
@@ -22,12 +23,9 @@ const (
 	writingPeriod = 10 * time.Second
 )
 
-// KeyCounts counts the messages and secrets in a shard's state by key.
-type KeyCounts = peers.KeyCounts
-
 // CountKeys implements Machine.
-func (c *controlMachine) CountKeys(view View) KeyCounts {
-	counts := KeyCounts{Secrets: map[encryption.KeyID]uint64{}}
+func (c *controlMachine) CountKeys(view fold.View) peers.KeyCounts {
+	counts := peers.KeyCounts{Secrets: map[encryption.KeyID]uint64{}}
 	for _, x := range controller.Read(view).Items {
 		if !x.Empty() {
 			counts.Secrets[x.Key]++
@@ -104,7 +102,7 @@ func (w *keyWatch) sample(m control.Map, now time.Time) peers.KeyUse {
 		}
 	}
 	maps.DeleteFunc(w.lastActive, func(_ encryption.KeyID, at time.Time) bool { return now.Sub(at) > writingPeriod })
-	use := peers.KeyUse{Map: m.Version, Writing: slices.Sorted(maps.Keys(w.lastActive)), Led: map[ShardID]KeyCounts{}}
+	use := peers.KeyUse{Map: m.Version, Writing: slices.Sorted(maps.Keys(w.lastActive)), Led: map[ShardID]peers.KeyCounts{}}
 	before := w.replicas
 	w.replicas = map[ShardID]*replicaKeys{}
 	for _, r := range localOf(w.node).replicas.All() {
@@ -128,9 +126,9 @@ func (w *keyWatch) sample(m control.Map, now time.Time) peers.KeyUse {
 
 // count returns the counts of a replica's state. Once all of its secrets have the active key, it has the store erase
 // their earlier values.
-func (w *keyWatch) count(r *replica, known *replicaKeys, active encryption.KeyID) KeyCounts {
+func (w *keyWatch) count(r *replica, known *replicaKeys, active encryption.KeyID) peers.KeyCounts {
 	if r.machine == nil || r.Err() != nil { // a damaged state cannot be read
-		return KeyCounts{}
+		return peers.KeyCounts{}
 	}
 	view := r.View()
 	defer view.Close()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/group"
 	"quorumta/cluster/lead"
 	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
@@ -69,7 +70,7 @@ func leadershipStatus(r *replica) lead.Group {
 func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 	leader := n.Leader(shard)
 	if leader == "" {
-		return errmark.With(fmt.Errorf("cannot transfer the leadership of shard %d: the shard has no leader", shard), ErrNotLeader)
+		return errmark.With(fmt.Errorf("cannot transfer the leadership of shard %d: the shard has no leader", shard), group.ErrNotLeader)
 	}
 	if leader == to {
 		return nil

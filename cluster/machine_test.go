@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"sync"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group/fold"
+	"quorumta/cluster/peers"
 )
 
 // register is a state machine whose entries are "key=value". It also counts how often each key was written.
@@ -23,7 +24,7 @@ type register struct {
 }
 
 // Empty implements cluster.Machine.
-func (r *register) Empty(view cluster.View) bool {
+func (r *register) Empty(view fold.View) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, late := view.Get([]byte("key/late"))
@@ -44,7 +45,7 @@ func (r *register) set(f func(r *register)) {
 	f(r)
 }
 
-func (r *register) Apply(view cluster.View, batch cluster.Batch, entry cluster.Entry) []cluster.Result {
+func (r *register) Apply(view fold.View, batch fold.Batch, entry fold.Entry) []fold.Result {
 	if bytes.Equal(entry.Data, []byte("panic")) {
 		panic("as told")
 	}
@@ -68,7 +69,7 @@ func (r *register) Apply(view cluster.View, batch cluster.Batch, entry cluster.E
 	}
 	batch.Set(append([]byte("key/"), key...), value)
 	r.applied++
-	return []cluster.Result{cluster.Result(times + r.result)}
+	return []fold.Result{fold.Result(times + r.result)}
 }
 
 func (r *register) Lead(term uint64) {
@@ -90,10 +91,10 @@ func (r *register) Unlead() {
 	r.term = 0
 }
 
-func (*register) Skipped(cluster.View, cluster.Batch, cluster.Entry) []cluster.Result { return nil }
+func (*register) Skipped(fold.View, fold.Batch, fold.Entry) []fold.Result { return nil }
 
-func (*register) Publish()                                 {}
-func (*register) Restored()                                {}
-func (*register) Checksum() uint64                         { return 0 }
-func (*register) CountKeys(cluster.View) cluster.KeyCounts { return cluster.KeyCounts{} }
-func (*register) SecretPrefix() []byte                     { return []byte("secret/") }
+func (*register) Publish()                            {}
+func (*register) Restored()                           {}
+func (*register) Checksum() uint64                    { return 0 }
+func (*register) CountKeys(fold.View) peers.KeyCounts { return peers.KeyCounts{} }
+func (*register) SecretPrefix() []byte                { return []byte("secret/") }

@@ -149,7 +149,7 @@ func (mc *mapCache) Offer(m control.Map) {
 }
 
 // Reveal completes the unreadable items of the cached map from the given ones.
-func (mc *mapCache) Reveal(items []Item) {
+func (mc *mapCache) Reveal(items []control.Item) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
 	m := mc.Current().Map

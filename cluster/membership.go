@@ -39,7 +39,7 @@ func (n *Node) RedeemToken(ctx context.Context, secret []byte, m control.Member)
 }
 
 // Grant gives an administrator access to the admin port. It waits for the members as ConfirmMap does.
-func (n *Node) Grant(ctx context.Context, a Access) error {
+func (n *Node) Grant(ctx context.Context, a control.Access) error {
 	return n.submitAndConfirm(ctx, controller.Command{Act: controller.Grant, Access: &a})
 }
 

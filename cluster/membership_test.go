@@ -13,6 +13,8 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/group"
+	"quorumta/cluster/survey"
 	"quorumta/internal/test/testenv"
 )
 
@@ -87,7 +89,7 @@ func (w *world) awaitPlacement(shards, voters int) {
 	w.within(5*time.Minute, fmt.Sprintf("%d shards have %d voters each", shards, voters), func() bool {
 		for _, name := range w.running() {
 			node := w.node(name)
-			status := slices.DeleteFunc(node.Status(), func(s cluster.ShardStatus) bool { return s.Retiring })
+			status := slices.DeleteFunc(node.Status(), func(s survey.Shard) bool { return s.Retiring })
 			if len(status) != shards {
 				return false
 			}
@@ -165,7 +167,7 @@ func (tr *traffic) proposeKey(worker, i int) {
 				tr.acked[key] = shard
 				tr.pause = max(tr.pause, time.Since(tr.newest))
 				tr.newest = time.Now()
-			case !errors.Is(err, cluster.ErrNotLeader):
+			case !errors.Is(err, group.ErrNotLeader):
 				tr.failed = append(tr.failed, err)
 			}
 			tr.mu.Unlock()

@@ -18,6 +18,7 @@ import (
 	"quorumta/cluster/digest"
 	"quorumta/cluster/disk"
 	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/lead"
 	"quorumta/cluster/peers"
@@ -209,7 +210,7 @@ func (n *Node) Host(machine func(ShardID) Machine) {
 }
 
 // Handle registers the handler of an RPC method. It must be called before Run.
-func (n *Node) Handle(method string, h Handler) { n.port.Handle(method, h) }
+func (n *Node) Handle(method string, h wire.Handler) { n.port.Handle(method, h) }
 
 // HandleRPC is Handle with the parameter type of rpc.Registry.
 func (n *Node) HandleRPC(method string, h rpc.Handler) { n.Handle(method, h) }
@@ -317,16 +318,16 @@ func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 // proposed nothing, if this node is not the active leader in term; ErrUnknownOutcome if the entry may or may
 // not commit; and ErrTooLarge if the entry exceeds MaxEntry. The log takes ownership of data even on failure,
 // so the caller must not modify it.
-func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []byte) ([]Result, error) {
+func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []byte) ([]fold.Result, error) {
 	g, err := localOf(n).group(shard)
 	if err != nil {
 		return nil, err
 	}
 	if err := n.failure(); err != nil {
-		return nil, errmark.With(err, ErrNotLeader)
+		return nil, errmark.With(err, group.ErrNotLeader)
 	}
 	if s, ok := n.clusterMap.Current().Shard(shard); ok && s.Sealed != 0 {
-		return nil, errmark.With(fmt.Errorf("shard %d has been emptied and removed", shard), ErrNotLeader)
+		return nil, errmark.With(fmt.Errorf("shard %d has been emptied and removed", shard), group.ErrNotLeader)
 	}
 	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {
 		return g.Propose(ctx, term, data) // no local parent span, as for a batch: a new span would be an orphan

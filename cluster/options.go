@@ -18,7 +18,7 @@ import (
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/group"
+	"quorumta/cluster/group/patience"
 	"quorumta/cluster/store/filesystem"
 )
 
@@ -145,7 +145,7 @@ func (o *Options) applyDefaults() error {
 	}
 	o.Dir = cmp.Or(o.Dir, "data")
 	o.Scrub = cmp.Or(o.Scrub, 24*time.Hour)
-	o.maxHeartbeat = cmp.Or(o.Heartbeat, group.MaxHeartbeatTimeout)
+	o.maxHeartbeat = cmp.Or(o.Heartbeat, patience.MaxTimeout)
 	o.Heartbeat = cmp.Or(o.Heartbeat, time.Second)
 	o.TrailingBytes = cmp.Or(o.TrailingBytes, 1<<30)
 	o.SnapshotBytes = cmp.Or(o.SnapshotBytes, min(max(o.TrailingBytes, 16<<20), 256<<20))

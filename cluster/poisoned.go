@@ -3,7 +3,7 @@ package cluster
 import (
 	"errors"
 
-	"quorumta/cluster/group"
+	"quorumta/cluster/group/poison"
 )
 
 // Poisoned reports whether a log entry that cannot be applied has stopped a replica on any member, or has ever
@@ -13,7 +13,7 @@ func (n *Node) Poisoned() bool {
 		return true
 	}
 	for _, r := range localOf(n).replicas.All() {
-		var poison *group.PoisonError
+		var poison *poison.Error
 		if errors.As(r.Err(), &poison) {
 			return true
 		}

@@ -5,12 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/cluster/control"
 	"quorumta/internal/system/rpc"
 )
 
 const (
 	// methodItemMetadata decrypts an item's hash and label for a full node that lacks the key.
-	methodItemMetadata rpc.Method[Item, itemMetadata] = "cluster.item_metadata"
+	methodItemMetadata rpc.Method[control.Item, itemMetadata] = "cluster.item_metadata"
 	// revealInterval separates the attempts to decrypt them, and revealTimeout limits each RPC.
 	revealInterval = 500 * time.Millisecond
 	revealTimeout  = 2 * time.Second
@@ -23,7 +24,7 @@ type itemMetadata struct {
 }
 
 // serveItemMetadata implements methodItemMetadata.
-func (n *Node) serveItemMetadata(_ context.Context, x Item) (itemMetadata, error) {
+func (n *Node) serveItemMetadata(_ context.Context, x control.Item) (itemMetadata, error) {
 	x = x.Reveal(n.ring())
 	if x.Unreadable() {
 		return itemMetadata{}, ErrNoContent
@@ -33,7 +34,7 @@ func (n *Node) serveItemMetadata(_ context.Context, x Item) (itemMetadata, error
 
 // reveal returns the item with its hash and label, which this node or another one has decrypted. It returns the errors
 // that Content documents.
-func (n *Node) reveal(ctx context.Context, x Item) (Item, error) {
+func (n *Node) reveal(ctx context.Context, x control.Item) (control.Item, error) {
 	var metadata itemMetadata
 	err := n.fetchItem(x, func(from string) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, revealTimeout)
@@ -51,7 +52,7 @@ func (n *Node) reveal(ctx context.Context, x Item) (Item, error) {
 func (n *Node) revealItems(ctx context.Context) {
 	for !n.o.Witness {
 		changed := n.MapChanged()
-		var revealed []Item
+		var revealed []control.Item
 		for _, x := range n.Map().Items {
 			if !x.Unreadable() {
 				continue
@@ -64,7 +65,7 @@ func (n *Node) revealItems(ctx context.Context) {
 			n.clusterMap.Reveal(revealed)
 		}
 		var retry <-chan time.Time
-		if slices.ContainsFunc(n.Map().Items, Item.Unreadable) {
+		if slices.ContainsFunc(n.Map().Items, control.Item.Unreadable) {
 			retry = time.After(revealInterval)
 		}
 		select {
@@ -78,13 +79,13 @@ func (n *Node) revealItems(ctx context.Context) {
 
 // withMetadata returns a copy of items in which the unreadable ones have the hash and label of their counterparts
 // in known. Neither field changes during the life of an item.
-func withMetadata(items, known []Item) []Item {
+func withMetadata(items, known []control.Item) []control.Item {
 	items = slices.Clone(items)
 	for i, x := range items {
 		if !x.Unreadable() {
 			continue
 		}
-		j := slices.IndexFunc(known, func(y Item) bool { return y.Number == x.Number && y.Private != nil })
+		j := slices.IndexFunc(known, func(y control.Item) bool { return y.Number == x.Number && y.Private != nil })
 		if j >= 0 {
 			items[i].Hash = known[j].Hash
 			items[i].Label = known[j].Label

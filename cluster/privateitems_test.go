@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/test/testenv"
 )
@@ -23,9 +24,9 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 		o.Level = 12
 	}, func(w *world) {
 		const label = "digest-of-a-password"
-		var plain cluster.Item
+		var plain control.Item
 		w.within(time.Minute, "the item is stored", func() bool {
-			_ = w.node("n1").Keep(w.t.Context(), cluster.Item{Name: "before", Label: label}, []byte("secret"), 0, 1)
+			_ = w.node("n1").Keep(w.t.Context(), control.Item{Name: "before", Label: label}, []byte("secret"), 0, 1)
 			plain = w.node("n1").Map().Newest("before")
 			return plain.Number != 0
 		})
@@ -51,7 +52,7 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 			expectPrivate("n2", "before", active)
 		}
 		for range 2 { // the second call is a retry
-			if err := w.node("n1").Keep(w.t.Context(), cluster.Item{Name: "after", Label: label}, []byte("secret"), 0, 1); err != nil {
+			if err := w.node("n1").Keep(w.t.Context(), control.Item{Name: "after", Label: label}, []byte("secret"), 0, 1); err != nil {
 				w.t.Fatal(err)
 			}
 		}
@@ -79,7 +80,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 		o.Keys = keys[name]
 		o.Level = level
 	}
-	store := func(w *world, x cluster.Item, content []byte) {
+	store := func(w *world, x control.Item, content []byte) {
 		w.awaitActive(active)
 		w.within(time.Minute, "the item is stored", func() bool { return w.node("n1").Keep(w.t.Context(), x, content, 0, 1) == nil })
 	}
@@ -104,7 +105,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 		backups[string(text)] = content
 	}
 	inTunedWorld(t, 3, 0, tune, func(w *world) {
-		store(w, cluster.Item{Name: "item", Label: label}, []byte("secret"))
+		store(w, control.Item{Name: "item", Label: label}, []byte("secret"))
 		level = 12
 		for _, name := range w.names {
 			w.stop(name)
@@ -119,7 +120,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 		backUp(w)
 	})
 	for text, content := range backups {
-		var x cluster.Item
+		var x control.Item
 		if err := json.Unmarshal([]byte(text), &x); err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/group"
 	"quorumta/cluster/replicas"
 	"quorumta/internal/system/rpc"
 )
@@ -39,7 +40,7 @@ func (n *Node) serveReleased(_ context.Context, r replicas.Request) (bool, error
 		return false, err
 	}
 	if _, ok := h.Term(); !ok {
-		return false, ErrNotLeader
+		return false, group.ErrNotLeader
 	}
 	servers, _, settled := h.Configuration()
 	has := slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == r.ID })

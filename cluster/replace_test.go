@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/group"
 )
 
 // A permanently dead node is removed, and a new one joins in its place.
@@ -107,21 +108,21 @@ func TestJoinTokenIsSingleUseAndExpires(t *testing.T) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		if err := w.node("n2").RedeemToken(ctx, []byte("0123456789abcdef"), x); !errors.Is(err, cluster.ErrToken) {
+		if err := w.node("n2").RedeemToken(ctx, []byte("0123456789abcdef"), x); !errors.Is(err, control.ErrToken) {
 			w.t.Errorf("RedeemToken(unknown) = %v, want ErrToken", err)
 		}
 		if err := w.node("n2").RedeemToken(ctx, secret, x); err != nil {
 			w.t.Errorf("RedeemToken(valid) = %v, want nil", err)
 		}
 		x.Name, x.Address = "n5", "n5:7900"
-		if err := w.node("n3").RedeemToken(ctx, secret, x); !errors.Is(err, cluster.ErrToken) {
+		if err := w.node("n3").RedeemToken(ctx, secret, x); !errors.Is(err, control.ErrToken) {
 			w.t.Errorf("RedeemToken(used) = %v, want ErrToken", err)
 		}
 		if secret, err = w.node("n3").NewToken(ctx, time.Minute); err != nil {
 			w.t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if err := w.node("n3").RedeemToken(ctx, secret, x); !errors.Is(err, cluster.ErrToken) {
+		if err := w.node("n3").RedeemToken(ctx, secret, x); !errors.Is(err, control.ErrToken) {
 			w.t.Errorf("RedeemToken(expired) = %v, want ErrToken", err)
 		}
 	})
@@ -223,7 +224,7 @@ func TestMailFlowsWithoutTheControlGroup(t *testing.T) {
 		ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 		defer cancel()
 		survivor := w.running()[0]
-		if err := w.node(survivor).SetShards(ctx, 8); !errors.Is(err, cluster.ErrNotLeader) {
+		if err := w.node(survivor).SetShards(ctx, 8); !errors.Is(err, group.ErrNotLeader) {
 			w.t.Errorf("SetShards() without a quorum = %v, want ErrNotLeader", err)
 		}
 		for _, name := range w.running() {

@@ -11,6 +11,8 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/digest"
 	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
+	"quorumta/cluster/group/poison"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/replicas"
 	"quorumta/cluster/store"
@@ -103,14 +105,14 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 	return nil
 }
 
-// asDiverged returns an error with the text of why that matches group.ErrDiverged.
-func asDiverged(reason error) error { return errmark.With(reason, group.ErrDiverged) }
+// asDiverged returns an error with the text of why that matches fold.ErrDiverged.
+func asDiverged(reason error) error { return errmark.With(reason, fold.ErrDiverged) }
 
 // recordDisqualified durably records that a replica must not start again. One that has diverged keeps its data
 // for the operator, and one that was only rolled back is rebuilt.
 func (n *Node) recordDisqualified(shard ShardID, reason error) {
 	stage := identity.Damaged
-	if errors.Is(reason, group.ErrDiverged) {
+	if errors.Is(reason, fold.ErrDiverged) {
 		stage = identity.Diverged
 	}
 	if err := n.identity.Set(stage, shard); err != nil {
@@ -184,7 +186,7 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Low:           n.lowOnDisk,
 		Rests:         func() bool { return n.pausedForSpace(shard) },
 		Skip:          func(index uint64) bool { return n.clusterMap.Current().Skipped(shard, index) },
-		Poison:        group.PoisonSaver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
+		Poison:        poison.Saver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
 		Log:           n.o.Log,
 		Meter:         n.o.Meter,
 		Tracer:        n.o.Tracer,

@@ -15,6 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
+	"quorumta/cluster/digest"
+	"quorumta/cluster/group"
 	"quorumta/internal/test/sim"
 )
 
@@ -253,7 +255,7 @@ func tryOn(node *cluster.Node, shard cluster.ShardID, entry string) error {
 	defer cancel()
 	term, ok := node.Term(shard)
 	if !ok {
-		return cluster.ErrNotLeader
+		return group.ErrNotLeader
 	}
 	_, err := node.Propose(ctx, shard, term, []byte(entry))
 	return err
@@ -285,11 +287,11 @@ func (w *world) equal(shard cluster.ShardID, on ...string) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		d := digests[slices.IndexFunc(digests, func(d cluster.ShardDigest) bool { return d.ID == shard })]
+		d := digests[slices.IndexFunc(digests, func(d digest.Shard) bool { return d.ID == shard })]
 		if d.Differs() {
 			w.t.Fatalf("shard %d differs: %+v", shard, d.Replicas)
 		}
-		return !slices.ContainsFunc(d.Replicas, func(r cluster.ReplicaDigest) bool {
+		return !slices.ContainsFunc(d.Replicas, func(r digest.Replica) bool {
 			return slices.Contains(on, r.Node) && r.Error != ""
 		})
 	})

@@ -28,7 +28,7 @@ func TestSingleCopyShardsAreCounted(t *testing.T) {
 		planned := control.Shard{ID: 1, Replicas: []string{"n1"}}
 		m := control.Map{Members: c.members, Shards: []control.Shard{planned}}
 		c.seen.AppliedOn = func(string) uint64 { return 1 }
-		if got := countSingleCopyShards(m, []ShardStatus{survey.OfShard(1, planned, c.seen)}); got != c.want {
+		if got := countSingleCopyShards(m, []survey.Shard{survey.OfShard(1, planned, c.seen)}); got != c.want {
 			t.Errorf("%s: %d shards have a single copy, want %d", name, got, c.want)
 		}
 	}

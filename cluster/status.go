@@ -15,18 +15,8 @@ import (
 	"quorumta/cluster/survey"
 )
 
-// Result types of Nodes and Status.
-type (
-	// NodeStatus is what this node knows of a member.
-	NodeStatus = survey.Node
-	// ShardStatus is the state of a shard as this node knows it.
-	ShardStatus = survey.Shard
-	// ReplicaStatus is one member's replica of a shard as its leader sees it.
-	ReplicaStatus = survey.Replica
-)
-
 // Nodes returns the status of every member as this node knows it, sorted by name.
-func (n *Node) Nodes() (nodes []NodeStatus) {
+func (n *Node) Nodes() (nodes []survey.Node) {
 	for _, x := range n.members() {
 		o, alive := n.peers.Get(x.Name)
 		if x.Name == n.o.Name {
@@ -55,7 +45,7 @@ func (n *Node) LivePeers() []string {
 }
 
 // Reachable counts the members that have responded within the last second, including this node, and all
-// members. It notices a partition sooner than NodeStatus.Alive.
+// members. It notices a partition sooner than survey.Node.Alive.
 func (n *Node) Reachable() (reachable, members int) {
 	for _, member := range n.Nodes() {
 		members++
@@ -101,8 +91,8 @@ func (n *Node) members() []control.Member {
 
 // Status returns the state of every shard as this node knows it, in ascending order. For a shard without a
 // local replica, it uses the leader's last report.
-func (n *Node) Status() []ShardStatus {
-	var shards []ShardStatus
+func (n *Node) Status() []survey.Shard {
+	var shards []survey.Shard
 	for _, id := range n.Shards() {
 		shards = append(shards, n.shardStatus(id))
 	}
@@ -110,11 +100,11 @@ func (n *Node) Status() []ShardStatus {
 }
 
 // ControlStatus returns the state of the control group, as shard 0.
-func (n *Node) ControlStatus() ShardStatus { return n.shardStatus(0) }
+func (n *Node) ControlStatus() survey.Shard { return n.shardStatus(0) }
 
 // shardStatus returns the state of one shard, from the local replica if there is one and otherwise from the
 // leader's last report.
-func (n *Node) shardStatus(shard ShardID) ShardStatus {
+func (n *Node) shardStatus(shard ShardID) survey.Shard {
 	_, at := n.peers.Leader(shard)
 	seen := survey.Reported(n.Leader(shard), at)
 	if n.identity.Stage(shard) == identity.Damaged {

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/group"
 	"quorumta/cluster/survey"
 	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/errmark"
@@ -31,7 +32,7 @@ func (n *Node) otherZone(member string) string {
 
 // ErrOneZone means that new mail must be stored in two zones, but no replica in another zone is keeping up
 // with the leader. It wraps ErrNotLeader.
-var ErrOneZone = errmark.With(errors.New("new mail must be stored in two zones, but no replica in another zone is up to date"), ErrNotLeader)
+var ErrOneZone = errmark.With(errors.New("new mail must be stored in two zones, but no replica in another zone is up to date"), group.ErrNotLeader)
 
 // AcrossZones reports whether new mail is acknowledged only after replicas in two zones have stored it.
 func (n *Node) AcrossZones() bool { return n.o.AcrossZones }
@@ -48,7 +49,7 @@ func (n *Node) InSameZone(name string) bool {
 func (n *Node) AwaitZones(ctx context.Context, shard ShardID, term uint64) (bool, error) {
 	g, err := localOf(n).group(shard)
 	if err != nil {
-		return false, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+		return false, fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 	}
 	return g.AwaitReplication(ctx, term, n.inOtherZone(shard))
 }

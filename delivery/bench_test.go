@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"quorumta/delivery/route"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // BenchmarkMessage measures a message's whole path through a single node with a smarthost: submit, claim, send
@@ -27,7 +27,7 @@ func BenchmarkMessage(b *testing.B) {
 	for i := range sessions {
 		all.Go(func() {
 			for range (b.N + i) / sessions {
-				h.submit(func(s *queue.Submission) { s.Client.IP = "192.0.2.9" }, "a@them.example")
+				h.submit(func(s *intake.Submission) { s.Client.IP = "192.0.2.9" }, "a@them.example")
 			}
 		})
 	}

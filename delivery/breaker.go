@@ -17,8 +17,9 @@ import (
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // breakerPollInterval is how often the record of a next hop is polled while it holds failures.
@@ -64,7 +65,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 		if q != nil && r.Tries > 1 && q.Now().Sub(r.LastFailed).Abs() < 2*breakerPollInterval {
 			return breaker.Busy, r.Reply // the record of another upstream may have just retried it
 		}
-		if q != nil && r.Phase == state.Pending && r.Due.After(q.Now()) {
+		if q != nil && r.Phase == roster.Pending && r.Due.After(q.Now()) {
 			return breaker.Deferred, r.Reply
 		}
 		return breaker.Busy, r.Reply
@@ -134,7 +135,7 @@ func (d *Deliverer) retryNow(ctx context.Context, byMessage map[mail.MessageID][
 }
 
 // adoptRefused adds the shard's deferred mail to the records of its next hops.
-func (d *Deliverer) adoptRefused(ctx context.Context, q *queue.Leader) {
+func (d *Deliverer) adoptRefused(ctx context.Context, q *office.Leader) {
 	defer func() { _ = panics.Report(d.o.Log, "routing of mail that a next hop had refused", recover()) }()
 	public := map[string]bool{}
 	forEachDeferred(ctx, q, func(m *state.Message) { d.adoptMessage(ctx, q, m, public, false) })
@@ -153,11 +154,11 @@ func (d *Deliverer) adoptDelegated(deferred *state.Message) {
 
 // adoptMessage adds the recipients of m that a configured next hop has deferred to its record. public collects the
 // hosts that turn out not to be configured, whose mail need not be routed. helped is set if a helper has just tried m.
-func (d *Deliverer) adoptMessage(ctx context.Context, q *queue.Leader, m *state.Message, public map[string]bool, helped bool) {
+func (d *Deliverer) adoptMessage(ctx context.Context, q *office.Leader, m *state.Message, public map[string]bool, helped bool) {
 	var deferred []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		if r.Phase == state.Pending && site.StageOf(r.Error) != providers.AtSession && !public[r.Host] {
+		if r.Phase == roster.Pending && site.StageOf(r.Error) != providers.AtSession && !public[r.Host] {
 			deferred = append(deferred, uint32(i))
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 const (
@@ -111,7 +111,7 @@ func rejecting(command, part, reply string) hopPolicy {
 // send queues n messages from a user of corp.example, and lets a second pass. Their number replaces # in to.
 func (h *smarthost) send(n int, user, to string) {
 	for i := range n {
-		h.submit(func(s *queue.Submission) { s.Envelope.From = address(user + "@corp.example") }, strings.ReplaceAll(to, "#", fmt.Sprint(i)))
+		h.submit(func(s *intake.Submission) { s.Envelope.From = address(user + "@corp.example") }, strings.ReplaceAll(to, "#", fmt.Sprint(i)))
 	}
 	time.Sleep(time.Second)
 }
@@ -333,7 +333,7 @@ func TestWaitReasonNamesTheOpenBreaker(t *testing.T) {
 		h.send(1, "app", "old@else.example")
 		h.set(rejecting("RCPT", "", relayDenied))
 		h.send(15, "app", "new#@else.example")
-		id := h.submit(func(s *queue.Submission) { s.Envelope.From = address("app@corp.example") }, "last@else.example")
+		id := h.submit(func(s *intake.Submission) { s.Envelope.From = address("app@corp.example") }, "last@else.example")
 		time.Sleep(1500 * time.Millisecond)
 		all, _ := h.delivery.Explain(id)
 		if len(all) != 1 || !strings.Contains(all[0].Why, "circuit breaker open") || !all[0].Until.IsZero() {

@@ -14,6 +14,8 @@ import (
 	faults "quorumta/internal/test/outage"
 	"quorumta/internal/test/testenv"
 	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 )
 
 // withFailingHop runs f with three nodes whose smarthost has accepted some mail, and has just begun to fail.
@@ -95,7 +97,7 @@ func TestIsolatedDeferralsOnAQuietHopAreTriedOncePerNode(t *testing.T) {
 		withFailingHop(t, failure, func(t *testing.T, x *incident) {
 			x.node.rules(func(r *Rules) { r.Retry = every(t, 2*time.Minute, time.Hour) })
 			for i := range 3 {
-				x.node.submit(func(s *queue.Submission) { s.Envelope.From = address("app@corp.example") }, fmt.Sprint(i, "@typo.example"))
+				x.node.submit(func(s *intake.Submission) { s.Envelope.From = address("app@corp.example") }, fmt.Sprint(i, "@typo.example"))
 			}
 			time.Sleep(3 * time.Minute)
 			if got := x.hop.Cost().Refusals; got > 3*(3+1) {
@@ -166,7 +168,7 @@ func TestRepairEndsTheImmediateBouncing(t *testing.T) {
 		"reload":  func(h *testNode) { h.rules(func(*Rules) {}) },
 		"check":   func(h *testNode) { h.delivery.RecordReachable(h.delivery.sites.All()[0].Hosts()) },
 		"resend": func(h *testNode) {
-			resend := queue.BulkResend{Query: queue.RetainedQuery{Only: queue.FailedRecipients}, By: "operator"}
+			resend := queue.BulkResend{Query: query.RetainedQuery{Only: query.FailedRecipients}, By: "operator"}
 			if err := h.ResendAll(context.Background(), resend, nil, func(queue.ResendEffect) {}); err != nil {
 				h.t.Fatal(err)
 			}
@@ -180,7 +182,7 @@ func TestRepairEndsTheImmediateBouncing(t *testing.T) {
 				})
 				hop := h.smarthost()
 				hop.refuse = true
-				h.submit(func(s *queue.Submission) { s.OwnClient = true }, "old@else.example")
+				h.submit(func(s *intake.Submission) { s.OwnClient = true }, "old@else.example")
 				h.waitEmpty()
 				time.Sleep(10 * time.Second)
 				hop.change(func(r *remote) { r.refuse = false })

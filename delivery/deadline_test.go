@@ -18,12 +18,12 @@ import (
 	"quorumta/internal/dns"
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // deliverBy returns an option that sets a DELIVERBY deadline relative to now.
-func deliverBy(left time.Duration, back, trace bool) func(*queue.Submission) {
-	return func(s *queue.Submission) {
+func deliverBy(left time.Duration, back, trace bool) func(*intake.Submission) {
+	return func(s *intake.Submission) {
 		s.Envelope.DeliverBy = mail.DeliverBy{At: time.Now().Add(left).UTC().Truncate(time.Millisecond), Return: back, Trace: trace}
 	}
 }
@@ -80,7 +80,7 @@ var deadlines = map[string]struct {
 		wait: func(h *testNode, a *remote) func() {
 			var free atomic.Bool
 			a.reply = unless(&free, "RCPT", "wait")
-			h.submit(func(s *queue.Submission) { s.Envelope.From = mail.Address{} }, "first@a.example")
+			h.submit(func(s *intake.Submission) { s.Envelope.From = mail.Address{} }, "first@a.example")
 			h.waitFor("the only connection is in use", func() bool { return h.delivery.window.Load().Workers == 1 })
 			time.Sleep(time.Second) // of virtual time
 			return func() {
@@ -178,7 +178,7 @@ func TestDeadlineWarningRespectsNotify(t *testing.T) {
 		a, sender := h.remote("a.example"), h.remote("sender.example")
 		a.reply = always("RCPT", "450 4.2.0 not now")
 		deadline := deliverBy(10*time.Minute, false, false)
-		h.submit(func(s *queue.Submission) {
+		h.submit(func(s *intake.Submission) {
 			deadline(s)
 			s.Envelope.Recipients[0].Notify = mail.NotifyFailure
 		}, "1@a.example")
@@ -220,7 +220,7 @@ func TestDeliverByDependsOnNextHopSupport(t *testing.T) {
 			a, sender := h.remote("a.example"), h.remote("sender.example")
 			a.ehlo = []string{c.ehlo}
 			deadline := deliverBy(c.left, c.back, c.trace)
-			id := h.submit(func(s *queue.Submission) {
+			id := h.submit(func(s *intake.Submission) {
 				deadline(s)
 				s.Envelope.Recipients[0].Notify = c.notify
 			}, "1@a.example")

@@ -16,7 +16,7 @@ import (
 	"quorumta/delivery/waiting"
 	"quorumta/delivery/worker"
 	"quorumta/internal/system/rpc"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -41,7 +41,7 @@ func (d *Deliverer) setUpDelegation() worker.DelegationOptions {
 	d.helping = delegation.NewServer(d.deliverDelegated)
 	o := worker.DelegationOptions{
 		Causes: d.causes, Expand: d.expandAll, Started: d.retryDeferredFor, Adopt: d.adoptDelegated,
-		Route: func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Result {
+		Route: func(ctx context.Context, q *office.Leader, m *state.Message, recipients []uint32) sorting.Result {
 			return d.routeAll(ctx, q, m, recipients)
 		},
 	}
@@ -169,7 +169,7 @@ func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Targe
 
 // retryWithHelpers makes a deferred recipient due if it is time to ask the helpers about its cause again. This node's
 // probes cannot notice that only another node has recovered.
-func (d *Deliverer) retryWithHelpers(ctx context.Context, q *queue.Leader, due waiting.Due, cause delegation.Cause) {
+func (d *Deliverer) retryWithHelpers(ctx context.Context, q *office.Leader, due waiting.Due, cause delegation.Cause) {
 	if d.o.Peers == nil || !d.workers.HasHelper(q.Shard()) || !d.causes.At(cause.Key).TakeRetry(cause) {
 		return
 	}

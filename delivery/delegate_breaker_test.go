@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // Idle helpers see only the mail that the hop has rejected, which must not look like an outage to them.
@@ -23,7 +23,7 @@ func TestConfirmingRejectionsOpensNoBreaker(t *testing.T) {
 			for i := range 12 {
 				c.leader.submit(nil, "good@x.example")
 				c.drained(5 * time.Second)
-				from := func(s *queue.Submission) { s.Envelope.From = address(fmt.Sprintf("bad%d@sender.example", i)) }
+				from := func(s *intake.Submission) { s.Envelope.From = address(fmt.Sprintf("bad%d@sender.example", i)) }
 				c.leader.submit(from, fmt.Sprintf("bad%d@x.example", i))
 				c.drained(5 * time.Second)
 				if refusing := c.first.delivery.refusingSites(); len(refusing) > 0 {

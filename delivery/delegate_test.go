@@ -13,6 +13,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // inReplicas runs f with a new cluster in virtual time.
@@ -287,7 +288,7 @@ func TestHistoryAndTraceShowBothNodes(t *testing.T) {
 		c.useSmarthost()
 		c.leader.remote("hop.example").refuse = true
 		accepting := event.Trace{TraceID: [16]byte{1}, SpanID: [8]byte{1}, Flags: 1}
-		id := c.leader.submit(func(s *queue.Submission) { s.Trace = accepting }, "a@x.example")
+		id := c.leader.submit(func(s *intake.Submission) { s.Trace = accepting }, "a@x.example")
 		c.drained(5 * time.Second)
 		time.Sleep(time.Second)
 		leader := c.leader.Process().Node

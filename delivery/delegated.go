@@ -12,7 +12,7 @@ import (
 	"quorumta/delivery/worker"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
 )
 
 const (
@@ -39,7 +39,7 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 	}
 	d.helpedShards.Store(task.ID.Shard(), d.o.Now())
 	key := window.Key{Office: window.Leadership{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
-	p := preparation{Deliverer: d, key: key, leader: s.Replica.(*queue.Leader), m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
+	p := preparation{Deliverer: d, key: key, leader: s.Replica.(*office.Leader), m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
 	places := p.routeTraced(ctx)
 	if !d.matchesLeader(ctx, task, &places) {
 		return delegation.Unsuitable
@@ -156,7 +156,7 @@ func (p *preparation) reportExpansions(list []sorting.RoutedRecipient) {
 }
 
 // helpedReplica returns this node's replica of the message's shard if it has recently helped the leader, or else nil.
-func (d *Deliverer) helpedReplica(id mail.MessageID) *queue.Leader {
+func (d *Deliverer) helpedReplica(id mail.MessageID) *office.Leader {
 	at, helped := d.helpedShards.Load(id.Shard())
 	if !helped || d.o.Now().Sub(at.(time.Time)) > helpedTTL {
 		return nil

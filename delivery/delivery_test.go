@@ -18,6 +18,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 func TestDelivers(t *testing.T) {
@@ -334,7 +335,7 @@ func TestSuccessReport(t *testing.T) {
 				h := open(t, nil)
 				sender := h.remote("sender.example")
 				h.remote("a.example").ehlo = c.ehlo
-				h.submit(func(s *queue.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "1@a.example")
+				h.submit(func(s *intake.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "1@a.example")
 				h.waitEmpty()
 				if len(sender.got()) != c.want {
 					t.Errorf("the sender received %d DSNs, want %d", len(sender.got()), c.want)
@@ -385,7 +386,7 @@ func TestTrace(t *testing.T) {
 		provider := trace.NewTracerProvider(trace.WithSpanProcessor(spans))
 		h := open(t, func(o *Options) { o.Tracer = provider.Tracer("delivery") })
 		h.remote("a.example")
-		h.submit(func(s *queue.Submission) {
+		h.submit(func(s *intake.Submission) {
 			s.Trace = event.Trace{TraceID: [16]byte{1}, SpanID: [8]byte{2}, Flags: 1}
 		}, "1@a.example")
 		h.waitEmpty()
@@ -419,7 +420,7 @@ func TestTraceparent(t *testing.T) {
 				r.Router = table(t, h.testNet, route.Router{Name: "next", Hosts: [][]string{{"a.example"}}, Trace: trusted})
 			})
 			a := h.remote("a.example")
-			h.submit(func(s *queue.Submission) {
+			h.submit(func(s *intake.Submission) {
 				s.Trace = event.Trace{TraceID: [16]byte{1}, SpanID: [8]byte{2}, Flags: 1}
 			}, "1@a.example")
 			h.waitEmpty()

@@ -9,8 +9,8 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
@@ -62,7 +62,7 @@ func TestBounceChainsEnd(t *testing.T) {
 					}
 					r.Router = table(t, h.testNet, append(c.routers, internet())...)
 				})
-				h.submit(func(s *queue.Submission) { s.Envelope.From = address("ann@no.example") }, "x@no.example")
+				h.submit(func(s *intake.Submission) { s.Envelope.From = address("ann@no.example") }, "x@no.example")
 				time.Sleep(time.Minute)
 				early := h.countAccepted()
 				time.Sleep(time.Minute)
@@ -83,7 +83,7 @@ func TestReinjectedBounceWithSender(t *testing.T) {
 		h.remote("no.example").reply = always("RCPT", "550 5.1.1 unknown")
 		filter, sender, id := h.remote("filter.example"), address("relay@filter.example"), "<1@app.example>"
 		for i, wantDouble := range []bool{false, true} {
-			h.submit(func(s *queue.Submission) { s.Envelope.From, s.HeaderID = sender, id }, "x@no.example")
+			h.submit(func(s *intake.Submission) { s.Envelope.From, s.HeaderID = sender, id }, "x@no.example")
 			h.waitEmpty()
 			if len(filter.got()) != i+1 {
 				t.Fatalf("the filter received %d messages, want %d", len(filter.got()), i+1)
@@ -106,7 +106,7 @@ func TestReinjectedDoubleBounce(t *testing.T) {
 		h.remote("no.example").reply = always("RCPT", "550 5.1.1 unknown")
 		filter := h.remote("filter.example")
 		h.rules(func(r *Rules) { r.DSN.DoubleBounces, r.DSN.Postmaster = true, address("postmaster@filter.example") })
-		h.submit(func(s *queue.Submission) { s.Envelope.From = mail.Address{} }, "x@no.example")
+		h.submit(func(s *intake.Submission) { s.Envelope.From = mail.Address{} }, "x@no.example")
 		h.waitEmpty()
 		if len(filter.got()) != 1 {
 			t.Fatalf("the postmaster received %d messages, want 1", len(filter.got()))
@@ -116,7 +116,7 @@ func TestReinjectedDoubleBounce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.submitContent(content, func(s *queue.Submission) {
+		h.submitContent(content, func(s *intake.Submission) {
 			s.Envelope.From, s.HeaderID = mail.Address{}, m.Header.Get("Message-ID")
 		}, "left@no.example")
 		h.waitEmpty()

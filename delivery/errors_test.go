@@ -16,7 +16,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // eximErrors is an Exim configuration with a list that has an owner, and three delivering routers whose
@@ -122,7 +122,7 @@ func ourErrorRouting(t *testing.T, local string) errorRouting {
 		return ""
 	}
 	others := []*remote{h.remote("o.example"), h.remote("m.example"), h.remote("sender.example")}
-	h.submit(func(s *queue.Submission) { s.Envelope.From.Local, s.Envelope.From.Domain = "ann", "sender.example" }, local+"@a.example")
+	h.submit(func(s *intake.Submission) { s.Envelope.From.Local, s.Envelope.From.Domain = "ann", "sender.example" }, local+"@a.example")
 	h.waitEmpty()
 	for _, r := range others {
 		for _, l := range r.got() {

@@ -10,9 +10,10 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/worker"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // maxExpansionBatch limits both the expanded and the resulting recipients in one batch. A larger expansion is
@@ -22,7 +23,7 @@ const maxExpansionBatch = 250
 // expansions batches the alias expansions of one message so that they are committed together.
 type expansions struct {
 	d       *Deliverer
-	leader  *queue.Leader
+	leader  *office.Leader
 	m       *state.Message
 	list    []expanded
 	events  []event.Event
@@ -39,7 +40,7 @@ type expanded struct {
 
 // expandAll commits the alias expansions of the listed recipients. It reports whether the message should be
 // routed again.
-func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool) {
+func (d *Deliverer) expandAll(q *office.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool) {
 	if len(list) == 0 {
 		return false
 	}
@@ -109,7 +110,7 @@ func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outc
 	id := ex.m.Accepted.ID
 	err := a.Resolve(events)
 	switch {
-	case errors.Is(err, queue.ErrTooNew):
+	case errors.Is(err, office.ErrTooNew):
 		for _, e := range list {
 			d.deferExpansion(a, e.RoutedRecipient, err)
 		}
@@ -121,7 +122,7 @@ func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outc
 		return true
 	}
 	ex.reroute = true
-	if phase, open := ex.leader.Phase(id, list[len(list)-1].N); open && phase != state.Expanded {
+	if phase, open := ex.leader.Phase(id, list[len(list)-1].N); open && phase != roster.Expanded {
 		return false // an earlier leader committed parts first; the next pass adds the rest
 	}
 	for _, e := range list {

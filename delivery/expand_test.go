@@ -15,6 +15,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // alias returns a router that redirects a local-part to the addresses in the expression items.
@@ -98,7 +99,7 @@ func TestLists(t *testing.T) {
 			r.ehlo = []string{"PIPELINING", "8BITMIME", "DSN"}
 		}
 		b.reply = always("RCPT", "550 5.1.1 unknown")
-		h.submit(func(s *queue.Submission) {
+		h.submit(func(s *intake.Submission) {
 			s.Envelope.EnvID, s.Envelope.Return = "id1", mail.ReturnFull
 			s.Envelope.Recipients[0].Notify = mail.NotifySuccess | mail.NotifyFailure
 		}, "list@l.example")
@@ -203,7 +204,7 @@ func TestExpandedReport(t *testing.T) {
 		})
 		h.remote("a.example")
 		sender := h.remote("sender.example")
-		h.submit(func(s *queue.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "two@l.example")
+		h.submit(func(s *intake.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "two@l.example")
 		h.waitEmpty()
 		got := sender.got()
 		if len(got) != 1 || !strings.Contains(got[0].content, "Action: expanded") || !strings.Contains(got[0].content, "Final-Recipient: rfc822; two@l.example") {
@@ -384,7 +385,7 @@ func TestJournal(t *testing.T) {
 		h.submit(nil, "bob@a.example", "ann@a.example")
 		h.waitEmpty()
 		j.change(func(r *remote) { r.reply = nil })
-		h.submit(func(s *queue.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "bob@a.example")
+		h.submit(func(s *intake.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "bob@a.example")
 		h.waitEmpty()
 		if got := receivers(a); got != "ann@a.example bob@a.example bob@a.example" {
 			t.Errorf("delivered to %s, want ann once and bob twice", got)

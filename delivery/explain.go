@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -99,7 +99,7 @@ func (d *Deliverer) Hops() verify.HopsOptions {
 
 // findMessage returns the active leader of the message's shard and the queued message. Both are nil if this
 // node does not deliver for the shard, and the message is nil if it is not queued.
-func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Leader, *state.Message) {
+func (d *Deliverer) findMessage(id mail.MessageID) (*office.Leader, *state.Message) {
 	q := d.leaderOf(id)
 	if q == nil {
 		return nil, nil
@@ -109,7 +109,7 @@ func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Leader, *state.Messag
 }
 
 // leaderOf returns the active leader of the message's shard, or nil if this node does not deliver for the shard.
-func (d *Deliverer) leaderOf(id mail.MessageID) *queue.Leader {
+func (d *Deliverer) leaderOf(id mail.MessageID) *office.Leader {
 	for _, q := range d.leaders.all() {
 		if q.Shard() == id.Shard() {
 			return q
@@ -125,7 +125,7 @@ func (d *Deliverer) lookupSuspension(key string) explain.Suspension {
 }
 
 // retryPlan applies the retry rules to the last failure of recipient n.
-func (d *Deliverer) retryPlan(q *queue.Leader, m *state.Message, n uint32) retry.Plan {
+func (d *Deliverer) retryPlan(q *office.Leader, m *state.Message, n uint32) retry.Plan {
 	rules := d.rules.Load()
 	r := &m.Recipients[n]
 	v := outcome.Verdict{Recipient: n, What: outcome.Deferred, Kind: r.Error, Reply: r.Reply}

@@ -11,6 +11,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -21,7 +22,7 @@ import (
 // A recipient whose retry time has run out gets a last attempt, unless the hosts are also past their cutoff;
 // then all mail shares one attempt per interval (Exim's delay_after_cutoff). A message that an operator has
 // retried or resent is always tried.
-func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
+func (d *Deliverer) splitByHostFailure(q *office.Leader, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
 	if q.WasRetried(m.Accepted.ID) || m.Accepted.Resent.Of != "" {
 		return nil, g.Recipients
 	}
@@ -71,7 +72,7 @@ func (p *preparation) deferIfHostsFailing(g sorting.Group) []uint32 {
 }
 
 // makeDue makes recipients due now without consuming a retry step.
-func (d *Deliverer) makeDue(ctx context.Context, q *queue.Leader, id mail.MessageID, recipients []uint32) error {
+func (d *Deliverer) makeDue(ctx context.Context, q *office.Leader, id mail.MessageID, recipients []uint32) error {
 	return d.o.Queue.Resolve(ctx, queue.Outcome{ID: id, Events: []event.Event{&event.Deferred{
 		Recipients: recipients, Attempt: event.Attempt{Node: d.o.Process.Node}, Due: q.Now(),
 	}}})

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorumta/delivery/limit"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // Two backlogs are each larger than the active queue, and the second lies behind the first in the due index. The
@@ -31,7 +31,7 @@ func TestApplicationsTakeTurnsBeyondActiveQueue(t *testing.T) {
 		}
 		for i := range 550 {
 			login := map[bool]string{true: "news", false: "billing"}[i < 400]
-			h.submit(func(s *queue.Submission) { s.Client.Login = login }, fmt.Sprint(login, i, "@slow.example"))
+			h.submit(func(s *intake.Submission) { s.Client.Login = login }, fmt.Sprint(login, i, "@slow.example"))
 		}
 		time.Sleep(time.Minute)
 		h.restart()

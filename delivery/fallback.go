@@ -9,7 +9,7 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/window"
 	"quorumta/internal/system/panics"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -24,7 +24,7 @@ const (
 // DeliverFallback makes one attempt for recipients of a message in this node's fallback queue, as a helper would, with
 // log in the leader's place. If it expands aliases instead, it returns true. If ctx ends, it still waits for the
 // attempts that may have sent the final dot. It works only during Run, and otherwise waits.
-func (d *Deliverer) DeliverFallback(ctx context.Context, replica *queue.Leader, m *state.Message, recipients []uint32, log delegation.FallbackLog) (expanded bool) {
+func (d *Deliverer) DeliverFallback(ctx context.Context, replica *office.Leader, m *state.Message, recipients []uint32, log delegation.FallbackLog) (expanded bool) {
 	if d.fallbackRuns.Acquire(ctx, 1) != nil {
 		return false
 	}

@@ -12,9 +12,10 @@ import (
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/waiting"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 const (
@@ -81,7 +82,7 @@ func (h hostNames) Any() string {
 
 // flushShard makes the shard's recipients that are waiting for one of hosts due now, and returns the number of
 // messages affected. It stops early if ctx is canceled or leadership ends.
-func (d *Deliverer) flushShard(ctx context.Context, q *queue.Leader, hosts hostNames) (int, error) {
+func (d *Deliverer) flushShard(ctx context.Context, q *office.Leader, hosts hostNames) (int, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(flushConcurrency)
 	breakers := d.activeBreakers()
@@ -117,7 +118,7 @@ func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 
 // forEachDeferred calls f, in due order, for up to maxFlushed messages that are due in the future and neither
 // held nor suspended. It stops early if ctx is canceled or leadership ends.
-func forEachDeferred(ctx context.Context, q *queue.Leader, f func(*state.Message)) {
+func forEachDeferred(ctx context.Context, q *office.Leader, f func(*state.Message)) {
 	row := state.DueRow{Due: q.Now()}
 	farFuture := row.Due.Add(30 * 24 * time.Hour)
 	for seen := 0; seen < maxFlushed && ctx.Err() == nil && q.Context().Err() == nil; {
@@ -135,7 +136,7 @@ func forEachDeferred(ctx context.Context, q *queue.Leader, f func(*state.Message
 }
 
 // recipientsWaitingFor returns the recipients of m that wait for a session with one of hosts.
-func recipientsWaitingFor(q *queue.Leader, m *state.Message, hosts hostNames, breakers []*breaker.Breaker) []uint32 {
+func recipientsWaitingFor(q *office.Leader, m *state.Message, hosts hostNames, breakers []*breaker.Breaker) []uint32 {
 	var list []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
@@ -150,10 +151,10 @@ func recipientsWaitingFor(q *queue.Leader, m *state.Message, hosts hostNames, br
 
 // causeOf returns the host or domain that a deferred recipient is waiting for. It returns false unless the
 // recipient is pending after a host or routing error.
-func causeOf(r *state.Recipient) (waiting.Cause, bool) {
+func causeOf(r *roster.Recipient) (waiting.Cause, bool) {
 	class := retry.ClassOf(r.Error)
 	switch {
-	case r.Phase != state.Pending || (class != retry.Host && r.Error != event.ErrorRouting):
+	case r.Phase != roster.Pending || (class != retry.Host && r.Error != event.ErrorRouting):
 		return waiting.Cause{}, false
 	case class == retry.Host && r.Host != "":
 		return waiting.Cause{Host: strings.ToLower(r.Host)}, true

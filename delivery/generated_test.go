@@ -20,6 +20,8 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 )
 
 var (
@@ -195,7 +197,7 @@ func (x *incident) send(user string) {
 	m := sentMessage{at: time.Now()}
 	m.From = x.traffic.Senders[x.random.IntN(len(x.traffic.Senders))]
 	m.To = user + "@" + domains[x.random.IntN(len(domains))]
-	m.id = x.node.submit(func(s *queue.Submission) { s.Envelope.From, s.OwnClient = address(m.From), true }, m.To)
+	m.id = x.node.submit(func(s *intake.Submission) { s.Envelope.From, s.OwnClient = address(m.From), true }, m.To)
 	x.sent = append(x.sent, m)
 }
 
@@ -332,7 +334,7 @@ func (x *incident) checkRecovery(t *testing.T) {
 	if x.Scope == faults.OneMessage && x.Permanent() {
 		x.checkBadMessage(t)
 	}
-	resend := queue.BulkResend{Query: queue.RetainedQuery{Only: queue.FailedRecipients}, By: "operator"}
+	resend := queue.BulkResend{Query: query.RetainedQuery{Only: query.FailedRecipients}, By: "operator"}
 	if err := x.node.ResendAll(t.Context(), resend, nil, func(queue.ResendEffect) {}); err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/query"
 )
 
 // renamed is a testNet in which host names can be redirected. A target of "" simulates a DNS timeout.
@@ -141,7 +142,7 @@ func TestOperatorRetryIgnoresBackoff(t *testing.T) {
 					retry := func() {
 						var err error
 						if all {
-							_, err = h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "ann", "")
+							_, err = h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
 						} else {
 							err = h.Operate(t.Context(), queue.ActionRetry, ids[7], "ann", "")
 						}
@@ -207,7 +208,7 @@ func TestNewMailIsRoutedAheadOfBacklog(t *testing.T) {
 		time.Sleep(time.Hour)
 		a.change(func(r *remote) { r.reply = nil })
 		names.slow.Store(true)
-		if _, err := h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "ann", ""); err != nil {
+		if _, err := h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)

@@ -15,38 +15,38 @@ import (
 	"quorumta/delivery/worker"
 	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
 // leaderSet holds the active shard leaderships that this node is delivering for.
 type leaderSet struct {
 	mu   sync.Mutex
-	held map[window.Leadership]*queue.Leader
+	held map[window.Leadership]*office.Leader
 	// paused counts the leaderships whose delivery is paused.
 	paused atomic.Int64
 }
 
 // get returns the active leader for leadership, or nil if this node has stopped delivering for it.
-func (s *leaderSet) get(leadership window.Leadership) *queue.Leader {
+func (s *leaderSet) get(leadership window.Leadership) *office.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.held[leadership]
 }
 
 // all returns the active leaders in no particular order.
-func (s *leaderSet) all() []*queue.Leader {
+func (s *leaderSet) all() []*office.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.held))
 }
 
 // set registers q as the active leader for leadership.
-func (s *leaderSet) set(leadership window.Leadership, q *queue.Leader) {
+func (s *leaderSet) set(leadership window.Leadership, q *office.Leader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.held == nil {
-		s.held = map[window.Leadership]*queue.Leader{}
+		s.held = map[window.Leadership]*office.Leader{}
 	}
 	s.held[leadership] = q
 }
@@ -64,7 +64,7 @@ const leasePollInterval = 250 * time.Millisecond
 // serveShard delivers a shard's mail for the duration of one leadership. The queue calls it in its own
 // goroutine. While the leader may not deliver, its jobs are dropped; they are found again in the index when it
 // resumes.
-func (d *Deliverer) serveShard(ctx context.Context, q *queue.Leader) {
+func (d *Deliverer) serveShard(ctx context.Context, q *office.Leader) {
 	d.suspensions.Wait(ctx) // suspended mail must not be sent, so load the suspensions first
 	d.awaitMayDeliver(ctx, q, true, 0)
 	for ctx.Err() == nil {
@@ -83,7 +83,7 @@ func (d *Deliverer) serveShard(ctx context.Context, q *queue.Leader) {
 }
 
 // deliverShard delivers a shard's mail until ctx is canceled or the leader may no longer deliver.
-func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
+func (d *Deliverer) deliverShard(ctx context.Context, q *office.Leader) {
 	leadership := window.Leadership{Shard: q.Shard(), Term: q.Term()}
 	d.leaders.set(leadership, q)
 	defer d.leaders.remove(leadership)
@@ -129,7 +129,7 @@ func (d *Deliverer) thawMessage(id mail.MessageID) {
 
 // awaitMayDeliver waits until MayDeliver has returned allowed continuously for the duration unbroken, or ctx is
 // canceled.
-func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Leader, allowed bool, unbroken time.Duration) {
+func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *office.Leader, allowed bool, unbroken time.Duration) {
 	tick := ctxtime.NewTicker(leasePollInterval)
 	defer tick.Stop()
 	since := d.o.Now()

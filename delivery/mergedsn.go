@@ -16,6 +16,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -49,7 +50,7 @@ func mergeKeyOf(m *state.Message) mergeKey {
 
 // gatherDSNs parks a mergeable DSN until its siblings are ready, or merges them. It reports whether m should
 // be sent now, unchanged.
-func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *queue.Leader, m *state.Message) bool {
+func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *office.Leader, m *state.Message) bool {
 	if !isMergeableDSN(m) {
 		return true
 	}
@@ -97,7 +98,7 @@ type triedMessage struct {
 
 // isBeingTried reports whether the message has, or has just had, a recipient that is in flight or due. The DSNs of a
 // mailing that are checked together share one reading of its status.
-func (d *Deliverer) isBeingTried(q *queue.Leader, id mail.MessageID) bool {
+func (d *Deliverer) isBeingTried(q *office.Leader, id mail.MessageID) bool {
 	now := d.o.Now()
 	if last := d.lastTried.Load(); last != nil && last.id == id && now.Sub(last.at).Abs() < mergeDelay/2 {
 		return true
@@ -116,7 +117,7 @@ func isMergeableDSN(m *state.Message) bool {
 }
 
 // youngerSiblings returns the DSNs to merge into m. first is false if an older one exists, which performs the merge.
-func (d *Deliverer) youngerSiblings(q *queue.Leader, key window.Key, m *state.Message) (others []*state.Message, first bool) {
+func (d *Deliverer) youngerSiblings(q *office.Leader, key window.Key, m *state.Message) (others []*state.Message, first bool) {
 	for other := range d.siblingDSNs(q, key, m) {
 		if other.Accepted.ID < key.ID {
 			return nil, false
@@ -130,7 +131,7 @@ func (d *Deliverer) youngerSiblings(q *queue.Leader, key window.Key, m *state.Me
 }
 
 // siblingDSNs yields the other waiting DSNs about the same message and to the same address, by period and ID.
-func (d *Deliverer) siblingDSNs(q *queue.Leader, key window.Key, m *state.Message) iter.Seq[*state.Message] {
+func (d *Deliverer) siblingDSNs(q *office.Leader, key window.Key, m *state.Message) iter.Seq[*state.Message] {
 	return func(yield func(*state.Message) bool) {
 		now := q.Now()
 		for due := m.Accepted.Due.Add(-worker.ReportWait); !due.After(now); due = due.Add(worker.ReportWait) {
@@ -151,7 +152,7 @@ func (d *Deliverer) siblingDSNs(q *queue.Leader, key window.Key, m *state.Messag
 }
 
 // dueExactlyAt yields up to maxSiblingRows messages that are due in the given millisecond.
-func dueExactlyAt(q *queue.Leader, due time.Time) iter.Seq[mail.MessageID] {
+func dueExactlyAt(q *office.Leader, due time.Time) iter.Seq[mail.MessageID] {
 	return func(yield func(mail.MessageID) bool) {
 		after := state.DueRow{Due: due, ID: "0"}
 		for range maxSiblingRows / siblingPage {
@@ -171,7 +172,7 @@ func dueExactlyAt(q *queue.Leader, due time.Time) iter.Seq[mail.MessageID] {
 
 // mergeDSNs replaces the DSNs with a single merged one. It returns false if they cannot be merged and must be
 // sent separately.
-func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Leader, reports []*state.Message) bool {
+func (d *Deliverer) mergeDSNs(ctx context.Context, q *office.Leader, reports []*state.Message) bool {
 	first := &reports[0].Accepted
 	slices.SortFunc(reports[1:], func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
 	accepted, at, ok := q.Acceptance(first.Cause)
@@ -218,7 +219,7 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Leader, reports []*s
 }
 
 // readDSNContent reads the content of a DSN, which always fits in one event.
-func readDSNContent(q *queue.Leader, a *event.Accepted) ([]byte, error) {
+func readDSNContent(q *office.Leader, a *event.Accepted) ([]byte, error) {
 	r, err := q.Open(a)
 	if err != nil {
 		return nil, err

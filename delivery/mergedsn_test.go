@@ -11,6 +11,8 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -33,7 +35,7 @@ func TestSimultaneousOutcomesShareOneDSN(t *testing.T) {
 		}
 		h.remote("d7.example").reply = always("RCPT", "550 5.1.1 nobody of that name")
 		h.remote("d8.example").reply = once("MAIL", "450 4.2.0 later")
-		h.submit(func(s *queue.Submission) {
+		h.submit(func(s *intake.Submission) {
 			for i := range s.Envelope.Recipients {
 				s.Envelope.Recipients[i].Notify = mail.NotifySuccess | mail.NotifyFailure
 			}
@@ -97,7 +99,7 @@ func TestReportsStayWithoutAJointOne(t *testing.T) {
 		cause := h.submit(nil, "1@a.example", "2@b.example", "3@slow.example")
 		var reports []*state.Message
 		h.waitFor("two reports", func() bool {
-			page, err := h.List(t.Context(), queue.Selection{}, "", 10)
+			page, err := h.List(t.Context(), query.Selection{}, "", 10)
 			if err != nil {
 				t.Fatal(err)
 			}

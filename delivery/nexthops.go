@@ -15,7 +15,10 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // locator finds the next hops that queued recipients wait for, by running the routers. It needs no leadership, and
@@ -39,19 +42,19 @@ func (d *Deliverer) newLocator() *locator {
 }
 
 // Locator implements queue.Dispatcher.
-func (d *Deliverer) Locator() queue.Locator { return d.newLocator().locate }
+func (d *Deliverer) Locator() query.Locator { return d.newLocator().locate }
 
-// locate implements queue.Locator.
-func (l *locator) locate(ctx context.Context, m *state.Message) (waits []queue.Wait) {
+// locate implements query.Locator.
+func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.Wait) {
 	if m.Held || m.Suspended || m.Accepted.NotBefore().After(l.o.Queue.Time()) {
 		return nil
 	}
 	fields := recipient.Header(replicaOpener{l.o.Queue}, &m.Accepted)
 	for i := range m.Recipients {
-		if phase := m.Recipients[i].Phase; phase != state.Pending && phase != state.InFlight {
+		if phase := m.Recipients[i].Phase; phase != roster.Pending && phase != roster.InFlight {
 			continue
 		}
-		w := queue.Wait{Recipient: uint32(i)}
+		w := query.Wait{Recipient: uint32(i)}
 		q := recipient.Request(m, w.Recipient, fields)
 		q.Hosts = l.suspensions.Hosts(m, w.Recipient)
 		at := l.router.Locate(ctx, q)
@@ -77,7 +80,7 @@ type replicaOpener struct{ queue *queue.Queue }
 func (o replicaOpener) Open(a *event.Accepted) (io.ReadCloser, error) {
 	replica := o.queue.Follower(a.ID.Shard(), 0)
 	if replica == nil {
-		return nil, queue.ErrUnavailable
+		return nil, intake.ErrUnavailable
 	}
 	return replica.Open(a)
 }

@@ -19,7 +19,9 @@ import (
 	"quorumta/delivery/suspension"
 	"quorumta/internal/dns"
 	"quorumta/queue"
+	"quorumta/queue/query"
 	"quorumta/queue/search/words"
+	"quorumta/queue/state"
 )
 
 // hopKey is the key of the next hop that routeAllToHop configures.
@@ -55,12 +57,12 @@ func (h *testNode) expectWaiting(want map[string]int) {
 }
 
 // waitingFor returns the selection of the mail that waits for a next hop.
-func (h *testNode) waitingFor(hop string) queue.Selection {
+func (h *testNode) waitingFor(hop string) query.Selection {
 	q, err := words.Parse(fmt.Sprintf("hop:%q", hop), time.Now())
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	return queue.Selection{Query: &q}
+	return query.Selection{Query: &q}
 }
 
 func TestWaitingMailIsCountedAndReroutedWhetherTriedOrNot(t *testing.T) {
@@ -91,7 +93,7 @@ func TestWaitingMailIsCountedAndReroutedWhetherTriedOrNot(t *testing.T) {
 				if n, err := rerouteAll(t, h.Queue, h.waitingFor("HOP.example"), "backup.example"); n != 30 || err != nil {
 					t.Fatalf("rerouteAll() = %d, %v, want 30", n, err)
 				}
-				if _, err := h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "op", ""); err != nil {
+				if _, err := h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "op", ""); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(3 * time.Second)
@@ -193,7 +195,7 @@ func TestOnlyAForgottenSuspensionIsReported(t *testing.T) {
 				h, dueAge := openWithDueAge(t)
 				h.routeAllToHop()
 				h.rules(func(r *Rules) { r.Retry = every(t, time.Minute, lifetime) })
-				note := queue.Note{Key: suspension.Key(subject, name), By: "op"}
+				note := state.Note{Key: suspension.Key(subject, name), By: "op"}
 				if lasts > 0 {
 					note.Until = time.Now().Add(lasts)
 				}
@@ -275,7 +277,7 @@ func acceptEvery(interval time.Duration) func(string) string {
 }
 
 // rerouteAll reroutes the selected messages to host, and returns how many it has changed.
-func rerouteAll(t *testing.T, q *queue.Queue, s queue.Selection, host string) (n int, err error) {
+func rerouteAll(t *testing.T, q *queue.Queue, s query.Selection, host string) (n int, err error) {
 	change := queue.Change{Act: queue.ActionReroute, Hosts: []string{host}, By: "op"}
 	err = q.ChangeAll(t.Context(), change, s, func(e queue.Effect) {
 		if e.Skipped == "" && !e.Unknown {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // rateLimit is a next hop's limit on the messages in any interval of one period.
@@ -97,7 +97,7 @@ func TestLearnedRateLimitSparesOtherSenders(t *testing.T) {
 				time.Sleep(after)
 				before := len(hop.got())
 				for i := range 20 {
-					h.submit(func(s *queue.Submission) { s.Envelope.From = address("other@sender.example") }, fmt.Sprint(i, "@a.example"))
+					h.submit(func(s *intake.Submission) { s.Envelope.From = address("other@sender.example") }, fmt.Sprint(i, "@a.example"))
 				}
 				time.Sleep(3 * time.Second)
 				if n := len(hop.got()) - before; n != 20 {

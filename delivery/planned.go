@@ -11,7 +11,7 @@ import (
 	"quorumta/delivery/suspension"
 	"quorumta/delivery/window"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -25,12 +25,12 @@ const (
 )
 
 // windowKey returns the key of a message in the active queue.
-func windowKey(q *queue.Leader, id mail.MessageID) window.Key {
+func windowKey(q *office.Leader, id mail.MessageID) window.Key {
 	return window.Key{Office: window.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id}
 }
 
 // IsPlanned implements queue.Dispatcher.
-func (d *Deliverer) IsPlanned(q *queue.Leader, id mail.MessageID, overdue time.Duration) bool {
+func (d *Deliverer) IsPlanned(q *office.Leader, id mail.MessageID, overdue time.Duration) bool {
 	key := windowKey(q, id)
 	if d.window.Parked(key).Suspension != "" {
 		return true

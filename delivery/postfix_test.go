@@ -27,6 +27,8 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 	"quorumta/smtp/smtptest"
 )
 
@@ -452,7 +454,7 @@ func (r *relayMTA) attempt(round int, begin func()) map[string]bool {
 	if round == 0 {
 		begin()
 		for _, d := range r.all {
-			r.ids = append(r.ids, r.submit(func(s *queue.Submission) {
+			r.ids = append(r.ids, r.submit(func(s *intake.Submission) {
 				for i := range s.Envelope.Recipients {
 					s.Envelope.Recipients[i].Notify = mail.NotifyNever
 				}
@@ -463,7 +465,7 @@ func (r *relayMTA) attempt(round int, begin func()) map[string]bool {
 			begin()
 			o.Sites.PlaintextAfter = time.Nanosecond // the messages are no longer new
 			before = r.deferrals()
-			if _, err := r.OperateAll(r.t.Context(), queue.ActionRetry, queue.Selection{}, "test", ""); err != nil {
+			if _, err := r.OperateAll(r.t.Context(), queue.ActionRetry, query.Selection{}, "test", ""); err != nil {
 				r.t.Fatal(err)
 			}
 		}

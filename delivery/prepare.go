@@ -20,6 +20,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -28,7 +29,7 @@ type preparation struct {
 	*Deliverer
 	key window.Key
 	// leader is the shard's active leader. It is nil if leadership ended during routing.
-	leader *queue.Leader
+	leader *office.Leader
 	// m is the message, and read is the local time at which it was read.
 	m    *state.Message
 	read time.Time
@@ -40,7 +41,7 @@ type preparation struct {
 	suspended int
 	by        *site.Site
 	// suspicion says whether the message may have crashed other processes.
-	suspicion queue.Suspicion
+	suspicion office.Suspicion
 	// session is set if this node prepares the message as a helper. leader is then only a follower.
 	session *delegation.Session
 	// span is the span of the routing.

@@ -13,9 +13,10 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/waiting"
 	"quorumta/internal/system/panics"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 const (
@@ -55,7 +56,7 @@ var probeIntervals = map[probeFailure][2]time.Duration{
 // PutOff implements worker.Dispatcher. It registers the host or domain that recipient n is waiting for, so
 // that it is probed.
 func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool) {
-	cause, ok := causeOf(&state.Recipient{Recipient: m.Recipients[n].Recipient, Phase: state.Pending, Error: kind, Host: host})
+	cause, ok := causeOf(&roster.Recipient{Recipient: m.Recipients[n].Recipient, Phase: roster.Pending, Error: kind, Host: host})
 	if ok {
 		d.failures.waiting.Add(cause, waiting.Example{ID: m.Accepted.ID, Recipient: n}, tried, d.o.Now())
 		d.failures.recentArrivals.add(m.Accepted.ID, m.At, d.o.Now())
@@ -65,7 +66,7 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 // surveyLoop collects the causes that the shard's deferred mail is waiting for, until ctx is canceled. It runs
 // when leadership begins and after operator actions, because a host may have recovered while a message was
 // held.
-func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Leader) {
+func (d *Deliverer) surveyLoop(ctx context.Context, q *office.Leader) {
 	for first := true; ctx.Err() == nil; first = false {
 		start := d.o.Now()
 		d.findCauses(ctx, q, first)
@@ -80,7 +81,7 @@ func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Leader) {
 
 // findCauses registers the cause that each deferred recipient is waiting for. If learn is set, it also marks
 // the host as failing.
-func (d *Deliverer) findCauses(ctx context.Context, q *queue.Leader, learn bool) {
+func (d *Deliverer) findCauses(ctx context.Context, q *office.Leader, learn bool) {
 	forEachDeferred(ctx, q, func(m *state.Message) {
 		for i := range m.Recipients {
 			r := &m.Recipients[i]
@@ -154,7 +155,7 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	if q != nil {
 		m, _ = d.workers.Read(q, due.ID, []uint32{due.Recipient})
 	}
-	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
+	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != roster.Pending {
 		d.failures.waiting.Remove(due)
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/delivery/site"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // lastFailure returns what the smarthost's status says about its last failure.
@@ -70,7 +70,7 @@ func TestSummaryOfAReplyHasNoSubject(t *testing.T) {
 	for _, subject := range []string{"Merger with Acme", "=?utf-8?b?TWVyZ2VyIHdpdGggQWNtZQ==?=", ""} {
 		withSmarthost(t, subject, func(t *testing.T, h *smarthost) {
 			h.set(rejecting(".", "", `451 4.3.0 Scanner crashed on "MERGER with Acm..."`))
-			h.submit(func(s *queue.Submission) { s.Subject = subject }, "u@else.example")
+			h.submit(func(s *intake.Submission) { s.Subject = subject }, "u@else.example")
 			time.Sleep(time.Second)
 			got := h.lastFailure().Summary
 			if strings.Contains(got, "MERGER") || strings.Contains(got, "Acm") || strings.HasPrefix(got, "451 4.3.0 Scanner") != (subject != "") {

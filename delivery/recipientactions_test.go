@@ -8,6 +8,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/query"
 	"quorumta/queue/search"
 )
 
@@ -15,7 +16,7 @@ import (
 func (h *testNode) changeDomain(c queue.Change, id mail.MessageID, domain string) {
 	h.t.Helper()
 	c.By = "op"
-	if e, err := h.ChangeOne(h.t.Context(), c, id, queue.Selection{Domain: domain}); err != nil || e.Skipped != "" {
+	if e, err := h.ChangeOne(h.t.Context(), c, id, query.Selection{Domain: domain}); err != nil || e.Skipped != "" {
 		h.t.Fatalf("ChangeOne(%s) = %+v, %v", c.Act, e, err)
 	}
 }

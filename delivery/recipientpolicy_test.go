@@ -12,6 +12,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // Each recipient gets its own header changes. Recipients that differ only in variables share a transaction
@@ -36,7 +37,7 @@ func TestPerRecipientPolicyActions(t *testing.T) {
 				})
 				a := h.remote("a.example")
 				withFolder := func(text string) mail.Handling { return mail.Handling{Vars: mail.Vars{{Name: "folder", Text: text}}} }
-				id := h.submitContent("Subject: test\r\nX-Inside: 1\r\n\r\nx\r\n", func(s *queue.Submission) {
+				id := h.submitContent("Subject: test\r\nX-Inside: 1\r\n\r\nx\r\n", func(s *intake.Submission) {
 					s.Treatments = []event.PolicyAction{
 						{Rule: "in", Handling: withFolder("in"), Recipients: []uint32{0}},
 						{Rule: "junk", Handling: withFolder("junk"), Recipients: []uint32{1, 2}},

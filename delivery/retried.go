@@ -10,15 +10,15 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
 	"quorumta/internal/system/hopname"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
 // handleOperatorRetries clears, on all nodes, the backoff of the hosts that operator-retried messages are
 // waiting for, and moves their jobs out of the queues of next hops that they have left. Parked messages are
 // routed again. It runs until ctx is canceled.
-func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) {
+func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *office.Leader) {
 	for {
 		select {
 		case <-ctx.Done():

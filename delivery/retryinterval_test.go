@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/internal/test/testenv"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // With a one-minute retry interval, a message is tried once a minute, whichever command the host defers and
@@ -28,7 +28,7 @@ func TestShortIntervalsAreKept(t *testing.T) {
 					id := h.submit(nil, "x@a.example")
 					for range crowd {
 						time.Sleep(7 * time.Second)
-						h.submit(func(s *queue.Submission) { s.Envelope.From = address("other@us.example") }, "y@a.example")
+						h.submit(func(s *intake.Submission) { s.Envelope.From = address("other@us.example") }, "y@a.example")
 					}
 					time.Sleep(30*time.Minute - time.Duration(crowd)*7*time.Second)
 					tries := strings.Count(h.history(id), "deferred")

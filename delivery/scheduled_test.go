@@ -14,7 +14,10 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 )
 
 // PROTOCOL 59: no operation sends, expands or bounces a message before its release time.
@@ -25,14 +28,14 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 		}
 		return err
 	}
-	edit := func(h *testNode, id mail.MessageID, w queue.EditRequest) error {
+	change := func(h *testNode, id mail.MessageID, w edit.Request) error {
 		return h.Edit(h.t.Context(), id, w, "op", "")
 	}
-	add := func(to string) queue.EditRequest { return queue.EditRequest{Add: []mail.Address{address(to)}} }
+	add := func(to string) edit.Request { return edit.Request{Add: []mail.Address{address(to)}} }
 	for name, operate := range map[string]func(*testNode, mail.MessageID) error{
 		"retry": func(h *testNode, id mail.MessageID) error { return action(h, id, queue.ActionRetry) },
 		"retry all": func(h *testNode, _ mail.MessageID) error {
-			n, err := h.OperateAll(h.t.Context(), queue.ActionRetry, queue.Selection{}, "op", "")
+			n, err := h.OperateAll(h.t.Context(), queue.ActionRetry, query.Selection{}, "op", "")
 			if n != 0 {
 				return fmt.Errorf("%d messages were counted as retried", n)
 			}
@@ -41,13 +44,13 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 		"hold, retry, release": func(h *testNode, id mail.MessageID) error {
 			return action(h, id, queue.ActionHold, queue.ActionRetry, queue.ActionRelease)
 		},
-		"add":            func(h *testNode, id mail.MessageID) error { return edit(h, id, add("2@there.example")) },
-		"add unroutable": func(h *testNode, id mail.MessageID) error { return edit(h, id, add("2@nowhere.example")) },
+		"add":            func(h *testNode, id mail.MessageID) error { return change(h, id, add("2@there.example")) },
+		"add unroutable": func(h *testNode, id mail.MessageID) error { return change(h, id, add("2@nowhere.example")) },
 		"replace": func(h *testNode, id mail.MessageID) error {
-			return edit(h, id, queue.EditRequest{Replace: []queue.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
+			return change(h, id, edit.Request{Replace: []edit.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
 		},
 		"hold, add, release": func(h *testNode, id mail.MessageID) error {
-			return errors.Join(action(h, id, queue.ActionHold), edit(h, id, add("2@there.example")), action(h, id, queue.ActionRelease))
+			return errors.Join(action(h, id, queue.ActionHold), change(h, id, add("2@there.example")), action(h, id, queue.ActionRelease))
 		},
 		"reroute, retry": func(h *testNode, id mail.MessageID) error {
 			return errors.Join(h.Reroute(h.t.Context(), id, []string{"there.example"}, "op", ""), action(h, id, queue.ActionRetry))
@@ -58,7 +61,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 				h := open(t, nil)
 				dest, senders := h.remote("there.example"), h.remote("sender.example")
 				release := time.Now().Add(2 * time.Minute).UTC().Truncate(time.Millisecond)
-				id := h.submit(func(s *queue.Submission) { s.Release = release }, "1@there.example")
+				id := h.submit(func(s *intake.Submission) { s.Release = release }, "1@there.example")
 				if err := operate(h, id); err != nil {
 					t.Error(err)
 				}
@@ -86,10 +89,10 @@ func TestRetrySendsQueueOnlyMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		dest := h.remote("there.example")
-		h.submit(func(s *queue.Submission) { s.Release, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnly} }, "1@there.example")
+		h.submit(func(s *intake.Submission) { s.Release, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnly} }, "1@there.example")
 		time.Sleep(time.Minute)
 		eachOnce(t, 0, dest)
-		if n, err := h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "op", ""); n != 1 || err != nil {
+		if n, err := h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "op", ""); n != 1 || err != nil {
 			t.Fatalf("OperateAll(retry) = %d, %v; want 1, nil", n, err)
 		}
 		time.Sleep(time.Second)
@@ -134,7 +137,7 @@ func checkUpstreams(t *testing.T, states ...string) {
 		}
 	}
 	time.Sleep(10 * time.Second) // idle connections close
-	id := h.submit(func(s *queue.Submission) { s.Envelope.From = mail.Address{} }, "1@there.example")
+	id := h.submit(func(s *intake.Submission) { s.Envelope.From = mail.Address{} }, "1@there.example")
 	time.Sleep(suspended - 15*time.Second)
 	limit := int64(2) // one offer each
 	if all := strings.Join(states, ""); strings.Contains(all, "421") || strings.Contains(all, "down") {

@@ -16,7 +16,8 @@ import (
 	"quorumta/delivery/warmup"
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/state"
 )
 
 // smarthost routes all mail to one configured host.
@@ -54,7 +55,7 @@ func TestNarrowRepliesDoNotDelayOtherMail(t *testing.T) {
 				r.reply = always(c.command, c.reply)
 				var ids []mail.MessageID
 				for range 20 {
-					ids = append(ids, h.submit(func(s *queue.Submission) { s.Envelope.From = address("bulk@sender.example") }, "busy@there.example"))
+					ids = append(ids, h.submit(func(s *intake.Submission) { s.Envelope.From = address("bulk@sender.example") }, "busy@there.example"))
 				}
 				time.Sleep(time.Second)
 				h.submitMany(0, 5)
@@ -312,7 +313,7 @@ func TestEveryReplyOfAnAttemptIsMatchedAgainstPatterns(t *testing.T) {
 		h.submit(nil, "1@there.example", "2@there.example")
 		time.Sleep(time.Second)
 		notes := h.Notes(suspension.ThrottlePrefix)
-		if !slices.ContainsFunc(notes, func(n queue.Note) bool { return strings.Contains(n.Value, "second") }) || len(notes) != 2 {
+		if !slices.ContainsFunc(notes, func(n state.Note) bool { return strings.Contains(n.Value, "second") }) || len(notes) != 2 {
 			t.Errorf("throttling entries = %+v, want one for each pattern", notes)
 		}
 	})

@@ -14,13 +14,14 @@ import (
 	"quorumta/delivery/suspension"
 	"quorumta/internal/policy"
 	"quorumta/internal/test/testenv"
-	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/state"
 )
 
 // suspend adds a suspension and waits until delivery has seen it.
 func (h *testNode) suspend(s suspension.Subject, name string) {
 	h.t.Helper()
-	if err := h.NoteBy(h.t.Context(), queue.Note{Key: suspension.Key(s, name), By: "op", Why: "test"}); err != nil {
+	if err := h.NoteBy(h.t.Context(), state.Note{Key: suspension.Key(s, name), By: "op", Why: "test"}); err != nil {
 		h.t.Fatal(err)
 	}
 	time.Sleep(time.Second) // of virtual time
@@ -39,7 +40,7 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 	tests := []struct {
 		subject suspension.Subject
 		name    string
-		change  func(*queue.Submission)
+		change  func(*intake.Submission)
 	}{
 		{suspension.OfSite, "HOST", nil},
 		{suspension.OfSite, "HOST:25", nil},
@@ -47,7 +48,7 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 		{suspension.OfDomain, "A.example", nil},
 		{suspension.OfSender, "sender@sender.example", nil},
 		{suspension.OfSender, "sender.example", nil},
-		{suspension.OfLogin, "app1", func(s *queue.Submission) { s.Client.Login = "app1" }},
+		{suspension.OfLogin, "app1", func(s *intake.Submission) { s.Client.Login = "app1" }},
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.subject)+" "+tt.name, func(t *testing.T) {
@@ -60,7 +61,7 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 				h.suspend(tt.subject, tt.name)
 				before := len(a.got())
 				id := h.submit(tt.change, "1@a.example")
-				h.submit(func(s *queue.Submission) { s.Envelope.From = address("other@other.example") }, "1@b.example")
+				h.submit(func(s *intake.Submission) { s.Envelope.From = address("other@other.example") }, "1@b.example")
 				h.waitFor("other mail goes", func() bool { return len(b.got()) == 1 })
 				time.Sleep(30 * time.Second) // virtual time; several sweeps pass
 				if story := h.history(id); story != "accepted" || len(a.got()) != before {

@@ -4,7 +4,7 @@ import (
 	"quorumta/delivery/meters"
 	"quorumta/delivery/site"
 	"quorumta/mail"
-	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // currentLoad returns the current values of the load gauges.
@@ -21,7 +21,7 @@ func (d *Deliverer) currentLoad() meters.Load {
 func (d *Deliverer) Stale(s *site.Site) bool { return s.Stale(d.findRecipient) }
 
 // findRecipient implements site.FindRecipient for the shards that this node leads or helps. It loads no message.
-func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *state.Recipient {
+func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *roster.Recipient {
 	q := d.leaderOf(id)
 	if q == nil {
 		q = d.helpedReplica(id)

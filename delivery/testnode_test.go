@@ -29,6 +29,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // testNode is a single-node relay without an SMTP server, connected to in-memory hosts.
@@ -175,15 +176,15 @@ func address(s string) mail.Address {
 }
 
 // submit queues a test message from sender@sender.example. change, if non-nil, modifies the submission.
-func (h *testNode) submit(change func(*queue.Submission), to ...string) mail.MessageID {
+func (h *testNode) submit(change func(*intake.Submission), to ...string) mail.MessageID {
 	h.t.Helper()
 	return h.submitContent("Subject: test\r\n\r\n.dot\r\n", change, to...)
 }
 
 // submitContent is like submit, with the given content.
-func (h *testNode) submitContent(content string, change func(*queue.Submission), to ...string) mail.MessageID {
+func (h *testNode) submitContent(content string, change func(*intake.Submission), to ...string) mail.MessageID {
 	h.t.Helper()
-	s := queue.Submission{Envelope: mail.Envelope{From: address("sender@sender.example")}}
+	s := intake.Submission{Envelope: mail.Envelope{From: address("sender@sender.example")}}
 	for _, r := range to {
 		s.Envelope.Recipients = append(s.Envelope.Recipients, mail.Recipient{Address: address(r)})
 	}

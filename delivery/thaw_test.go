@@ -11,17 +11,19 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
 // noSender gives a submission the null sender, like a DSN.
-func noSender(s *queue.Submission) { s.Envelope.From = mail.Address{} }
+func noSender(s *intake.Submission) { s.Envelope.From = mail.Address{} }
 
 // message returns a queued message, or nil if it has completed.
 func (h *testNode) message(id mail.MessageID) *state.Message {
 	h.t.Helper()
 	m, _, err := h.Show(h.t.Context(), id)
-	if errors.Is(err, queue.ErrNotFound) {
+	if errors.Is(err, office.ErrNotFound) {
 		return nil
 	}
 	if err != nil {

@@ -9,7 +9,9 @@ import (
 
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/search/words"
 )
 
@@ -33,7 +35,7 @@ func (h *testNode) checkVisible(id mail.MessageID) {
 	if err != nil || history[len(history)-1].At.After(time.Now()) {
 		h.t.Errorf("Show() at %v = %+v, %v; want no event in the future", time.Now(), history, err)
 	}
-	page, err := h.List(ctx, queue.Selection{}, string(id[:len(id)-1]), 1)
+	page, err := h.List(ctx, query.Selection{}, string(id[:len(id)-1]), 1)
 	if err != nil || len(page.Messages) == 0 || page.Messages[0].Accepted.ID != id {
 		h.t.Errorf("%s is not listed: %+v, %v", id, page, err)
 	}
@@ -76,7 +78,7 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 	h.jumped.Store(0)
 	after, expiring := h.submit(nil, "after@a.example"), h.submit(nil, "expiring@b.example")
 	release := time.Now().Add(20 * time.Minute)
-	h.submit(func(s *queue.Submission) { s.Release = release }, "scheduled@a.example")
+	h.submit(func(s *intake.Submission) { s.Release = release }, "scheduled@a.example")
 	time.Sleep(5 * time.Second)
 	h.checkVisible(during)
 	h.checkVisible(after)
@@ -118,7 +120,7 @@ func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
 			t.Fatalf("deleted within its hour of retention: %v", err)
 		}
 		time.Sleep(85 * time.Minute)
-		if _, _, err := h.Show(t.Context(), id); !errors.Is(err, queue.ErrNotFound) {
+		if _, _, err := h.Show(t.Context(), id); !errors.Is(err, office.ErrNotFound) {
 			t.Errorf("Show() after the retention period: error = %v, want ErrNotFound", err)
 		}
 	})

@@ -30,8 +30,8 @@ import (
 	"quorumta/internal/test/certs"
 	"quorumta/internal/test/nexthop"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // chainOf returns what a server presents: leaf followed by the CAs, whether or not they signed it.
@@ -53,7 +53,7 @@ func tlsaFor(cert *certs.Cert, usage uint8) []dns.TLSA {
 type tlsCase struct {
 	// router is "" for a router with DANE and MTA-STS enabled.
 	router string
-	change func(*queue.Submission)
+	change func(*intake.Submission)
 	// secure is set if DNSSEC validates the MX and address records.
 	secure    bool
 	bogus     bool // the MX records fail validation
@@ -268,9 +268,9 @@ func tlsCases(t *testing.T, ca *certs.Cert) map[string]*tlsCase {
 	}
 	foreign := func(by *certs.Cert) *tls.Certificate { return chainOf(by.Issue(t, "elsewhere.example"), by) }
 	enforce := func(name string) string { return sts("enforce", "mx."+name+".example") }
-	requireTLS := func(s *queue.Submission) { s.Envelope.RequireTLS = true }
-	report := func(s *queue.Submission) { s.Envelope.RequireTLS, s.Envelope.From = true, mail.Address{} }
-	optional := func(s *queue.Submission) { s.Envelope.TLSOptional = true }
+	requireTLS := func(s *intake.Submission) { s.Envelope.RequireTLS = true }
+	report := func(s *intake.Submission) { s.Envelope.RequireTLS, s.Envelope.From = true, mail.Address{} }
+	optional := func(s *intake.Submission) { s.Envelope.TLSOptional = true }
 	pkix := []dns.TLSA{{Usage: 1, Selector: 1, Matching: 1, Data: make([]byte, 32)}}
 	const deferred, failed, delivered = "deferred", "failed", "delivered"
 	return map[string]*tlsCase{

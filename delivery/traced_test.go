@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // The span of a failed attempt has an error status and attributes, and the resulting DSN is in the same trace.
@@ -35,7 +35,7 @@ func TestTraceRecordsFailedAttempts(t *testing.T) {
 				a.refuse = c.refuse
 				a.reply = always(c.verb, c.reply)
 				time.Sleep(time.Second) // a new leader holds back messages whose clients still await a reply
-				h.submit(func(s *queue.Submission) {
+				h.submit(func(s *intake.Submission) {
 					s.Trace = event.Trace{TraceID: [16]byte{1}, SpanID: [8]byte{2}, Flags: 1}
 				}, "1@a.example")
 				time.Sleep(time.Minute)

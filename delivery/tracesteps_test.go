@@ -21,8 +21,8 @@ import (
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/lookup"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // openTraced starts a testNode that records its spans.
@@ -39,7 +39,7 @@ func openTraced(t *testing.T, change func(*Options)) (*testNode, *tracetest.Span
 }
 
 // sampled makes a submission part of the sampled trace with the ID 1.
-func sampled(s *queue.Submission) {
+func sampled(s *intake.Submission) {
 	s.Trace = event.Trace{TraceID: [16]byte{1}, SpanID: [8]byte{2}, Flags: 1}
 }
 
@@ -241,7 +241,7 @@ func TestUnsampledMailCreatesNoSpans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, spans := openTraced(t, nil)
 		h.remote("a.example")
-		h.submit(func(s *queue.Submission) { sampled(s); s.Trace.Flags = 0 }, "1@a.example", "2@nowhere.example")
+		h.submit(func(s *intake.Submission) { sampled(s); s.Trace.Flags = 0 }, "1@a.example", "2@nowhere.example")
 		h.waitEmpty()
 		if n := len(spans.Started()); n > 0 {
 			t.Errorf("%d spans, the first %s; want none", n, spans.Started()[0].Name())

@@ -15,9 +15,10 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/mailflow"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // minTracedHold is the shortest wait for which the message's history is searched for a hold, and its destination
@@ -59,7 +60,7 @@ func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups 
 	}
 	reported := waited
 	if !p.leader.InTrace(p.m) { // hours of waiting would dwarf the rest of a new trace
-		reported = min(max(now.Sub(p.m.Recipients[n].Due), 0), waited, queue.TraceAge)
+		reported = min(max(now.Sub(p.m.Recipients[n].Due), 0), waited, office.TraceAge)
 	}
 	_, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "queue.wait", trace.WithTimestamp(end.Add(-reported)))
 	defer span.End(trace.WithTimestamp(end))
@@ -89,7 +90,7 @@ func (p *preparation) explainSchedule(n uint32) (w waitreason.Wait, since time.T
 }
 
 // quoteLastError returns the last error of a recipient of m, without addresses and the subject.
-func quoteLastError(m *state.Message, r *state.Recipient) string {
+func quoteLastError(m *state.Message, r *roster.Recipient) string {
 	if r.Reply.Code == 0 || (r.Error != event.ErrorContent && m.Accepted.Subject == "") {
 		return breaker.Quote(r.Reply)
 	}

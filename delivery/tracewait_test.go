@@ -21,6 +21,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // delayedMail is a node on which one traced message is made to wait.
@@ -35,7 +36,7 @@ type delayedMail struct {
 
 // send submits the traced message, to be released after the given time.
 func (x *delayedMail) send(after time.Duration) {
-	x.id = x.submit(func(s *queue.Submission) {
+	x.id = x.submit(func(s *intake.Submission) {
 		sampled(s)
 		if after > 0 {
 			s.Release = time.Now().Add(after)
@@ -97,7 +98,7 @@ var tracedDelays = []struct {
 		x.undo = func() { x.operate(queue.ActionRelease) }
 	}},
 	{"held", "rule review", func(x *delayedMail) {
-		x.id = x.submit(func(s *queue.Submission) {
+		x.id = x.submit(func(s *intake.Submission) {
 			sampled(s)
 			s.Treatments = []event.PolicyAction{{Recipients: []uint32{0}, Rule: "review", Hold: true}}
 		}, "ann@a.example")

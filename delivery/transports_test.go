@@ -12,7 +12,7 @@ import (
 	"quorumta/delivery/transport/discard"
 	"quorumta/internal/policy"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // openLMTP starts a test node that delivers to a.example over LMTP.
@@ -81,7 +81,7 @@ func TestLMTPReportsDelivery(t *testing.T) {
 		h := openLMTP(t)
 		h.remote("a.example")
 		sender := h.remote("sender.example")
-		h.submit(func(s *queue.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "1@a.example")
+		h.submit(func(s *intake.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "1@a.example")
 		h.waitEmpty()
 		if reports := sender.got(); len(reports) != 1 || !strings.Contains(reports[0].content, "\r\nAction: delivered\r\n") {
 			t.Errorf("the sender received %+v, want one DSN with Action: delivered", reports)

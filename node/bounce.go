@@ -10,7 +10,9 @@ import (
 	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/edit"
+	"quorumta/queue/intake"
+	queueoffice "quorumta/queue/office"
 )
 
 // callBounce is the RPC that makes a shard's leader bounce a message.
@@ -50,9 +52,9 @@ func (n *node) wireBounce() {
 		switch {
 		case errors.Is(err, delivery.ErrNotLeader) && b.AcceptsNotLeader:
 			return bounceResponse{NotLeader: true}, nil
-		case errors.Is(err, queue.ErrNotFound):
+		case errors.Is(err, queueoffice.ErrNotFound):
 			return bounceResponse{NotFound: true}, nil
-		case errors.Is(err, queue.ErrRefused):
+		case errors.Is(err, edit.ErrRefused):
 			return bounceResponse{Refused: err.Error()}, nil
 		}
 		return bounceResponse{}, err
@@ -69,7 +71,7 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, only []uint32, by,
 			return err
 		}
 		if time.Now().After(deadline) || !ctxtime.Sleep(ctx, bounceLeaderPoll) {
-			return fmt.Errorf("%w: shard %d currently has no leader that can deliver", queue.ErrUnavailable, id.Shard())
+			return fmt.Errorf("%w: shard %d currently has no leader that can deliver", intake.ErrUnavailable, id.Shard())
 		}
 	}
 }
@@ -88,22 +90,22 @@ func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, only []uin
 	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{ID: id, By: by, Why: reason, Recipients: only, AcceptsNotLeader: true})
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: cannot forward the request to %s: %w", queue.ErrUnavailable, leader, err)
+		return fmt.Errorf("%w: cannot forward the request to %s: %w", intake.ErrUnavailable, leader, err)
 	case a.NotLeader:
 		return delivery.ErrNotLeader
 	case a.NotFound:
-		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
+		return fmt.Errorf("%w in the queue: %s", queueoffice.ErrNotFound, id)
 	case a.Refused != "":
 		return &remoteRejection{a.Refused}
 	}
 	return nil
 }
 
-// remoteRejection is a queue.ErrRefused with the text from another node.
+// remoteRejection is a edit.ErrRefused with the text from another node.
 type remoteRejection struct{ text string }
 
 // Error implements error.
 func (e *remoteRejection) Error() string { return e.text }
 
-// Is reports whether target is queue.ErrRefused.
-func (e *remoteRejection) Is(target error) bool { return target == queue.ErrRefused }
+// Is reports whether target is edit.ErrRefused.
+func (e *remoteRejection) Is(target error) bool { return target == edit.ErrRefused }

@@ -10,7 +10,8 @@ import (
 
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -20,7 +21,7 @@ func (s *deviceSim) deferOne(subject string) (id mail.MessageID) {
 	s.must(s.send("n1", subject, 1, "slow"))
 	time.Sleep(2 * time.Second)
 	var mu sync.Mutex
-	s.must(s.nodes["n1"].queue.EachSelected(s.t.Context(), queue.Selection{}, func(_ uint16, page []*state.Message) error {
+	s.must(s.nodes["n1"].queue.EachSelected(s.t.Context(), query.Selection{}, func(_ uint16, page []*state.Message) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, m := range page {
@@ -67,8 +68,8 @@ func TestBounceFailsWithoutQuorum(t *testing.T) {
 		s.loseQuorum()
 		start := time.Now()
 		err := s.nodes["n1"].bounce(s.t.Context(), id, nil, "root", "")
-		if took := time.Since(start); !errors.Is(err, queue.ErrUnavailable) || took > 10*time.Second {
-			s.t.Errorf("bounce() = %v after %v, want %v within 10 s", err, took, queue.ErrUnavailable)
+		if took := time.Since(start); !errors.Is(err, intake.ErrUnavailable) || took > 10*time.Second {
+			s.t.Errorf("bounce() = %v after %v, want %v within 10 s", err, took, intake.ErrUnavailable)
 		}
 	})
 }

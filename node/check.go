@@ -29,7 +29,7 @@ import (
 var ErrPrinted = errors.New("printed")
 
 // Load loads and validates a configuration as a starting node does. Errors in the file are returned as
-// config.Faults.
+// diagnostic.Faults.
 func Load(path, name string) (*config.File, error) {
 	f, _, err := loadForCheck(CheckOptions{Path: path, Node: name, memo: &memo.Store{}}) // without stand-ins, there is nothing to clean up
 	return f, err
@@ -242,7 +242,7 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 }
 
 // areOldErrors reports whether the running configuration, which may be nil, has all of the faults too.
-func areOldErrors(faults config.Faults, running *config.File) bool {
+func areOldErrors(faults diagnostic.Faults, running *config.File) bool {
 	if running == nil {
 		return false
 	}
@@ -251,7 +251,7 @@ func areOldErrors(faults config.Faults, running *config.File) bool {
 	for _, x := range slices.Concat(found.Fatal, found.Deferred) {
 		old[config.WithOriginalPaths(x.Message, running.Path())] = true
 	}
-	return !slices.ContainsFunc(faults, func(x config.Fault) bool { return !old[config.WithOriginalPaths(x.Message, running.Path())] })
+	return !slices.ContainsFunc(faults, func(x diagnostic.Fault) bool { return !old[config.WithOriginalPaths(x.Message, running.Path())] })
 }
 
 // loadForCheck is like Load, but uses stand-ins if o asks for them. cleanup, which is never nil, removes them.
@@ -289,9 +289,9 @@ func loadText(text []byte, path string, o config.Options) (*config.File, error) 
 	return f, rules.Check(f)
 }
 
-// printErrors writes the config.Faults in err to w and returns ErrPrinted. It returns other errors unchanged.
+// printErrors writes the diagnostic.Faults in err to w and returns ErrPrinted. It returns other errors unchanged.
 func printErrors(w io.Writer, err error) error {
-	var errs config.Faults
+	var errs diagnostic.Faults
 	if !errors.As(err, &errs) {
 		return err
 	}

@@ -13,8 +13,9 @@ import (
 	"quorumta/internal/mailflow"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	queueoffice "quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/search"
 )
 
@@ -23,20 +24,20 @@ func (n *node) listDeadLetters(ctx context.Context) (letters []alert.DeadLetter,
 	if n.cluster.Restricted() { // it may learn nothing about mail
 		return nil, nil
 	}
-	err = n.queue.EachRetained(ctx, queue.RetainedQuery{Only: queue.DeadLetterRecipients}, func(page []queue.Retained) error {
+	err = n.queue.EachRetained(ctx, query.RetainedQuery{Only: query.DeadLetterRecipients}, func(page []query.Retained) error {
 		for i := range page {
 			letters = append(letters, n.describeDeadLetter(&page[i]))
 		}
 		return nil
 	})
-	if errors.Is(err, queue.ErrTooNew) { // this format version has no dead letters
+	if errors.Is(err, queueoffice.ErrTooNew) { // this format version has no dead letters
 		return nil, nil
 	}
 	return letters, err
 }
 
 // describeDeadLetter summarizes a dead letter. Of its replies, it prefers one that is not about a wrong address.
-func (n *node) describeDeadLetter(m *queue.Retained) alert.DeadLetter {
+func (n *node) describeDeadLetter(m *query.Retained) alert.DeadLetter {
 	accepted := m.History.Accepted()
 	d := alert.DeadLetter{Since: m.Undelivered.Since, Expires: n.queue.DeadLetterExpiry(m.Undelivered)}
 	if n.queue.IsOwnMail(accepted) {

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/delivery/verify"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/dependency"
@@ -134,7 +135,7 @@ func (n *node) sampleDeferred(r *smtp.Refusal) {
 // callouts, which would hide a failure.
 func (n *node) trySample(ctx context.Context, s withdrawal.Sample) withdrawal.Outcome {
 	f := n.running.Load()
-	i := slices.IndexFunc(f.Listeners, func(l config.Listener) bool { return l.Name == s.Listener })
+	i := slices.IndexFunc(f.Listeners, func(l value.Listener) bool { return l.Name == s.Listener })
 	if i < 0 {
 		return withdrawal.Unknown
 	}

@@ -17,6 +17,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/system/textfile"
 	"quorumta/internal/system/validity"
 	"quorumta/node/founding/readable"
@@ -32,9 +33,9 @@ import (
 // findings are the results of dryRun.
 type findings struct {
 	// fatal errors prevent the node from starting.
-	fatal config.Faults
+	fatal diagnostic.Faults
 	// deferred errors let the node start but make mail fail.
-	deferred config.Faults
+	deferred diagnostic.Faults
 	// emptyFiles has warnings about empty files.
 	emptyFiles []string
 	// openListeners describes the open relays, by the name of the listener.
@@ -121,8 +122,8 @@ func (fd *findings) holdWarnings(f *config.File) []string {
 
 // locateError converts err to faults with a position in the file. An error without one is located by the
 // router that it names.
-func locateError(f *config.File, err error) config.Faults {
-	var errs config.Faults
+func locateError(f *config.File, err error) diagnostic.Faults {
+	var errs diagnostic.Faults
 	if errors.As(err, &errs) {
 		return errs
 	}
@@ -137,7 +138,7 @@ func locateError(f *config.File, err error) config.Faults {
 	if errors.As(f.ErrorAt(path, err.Error()), &errs) {
 		return errs
 	}
-	return config.Faults{{File: f.Path(), Line: 1, Column: 1, Message: err.Error()}}
+	return diagnostic.Faults{{File: f.Path(), Line: 1, Column: 1, Message: err.Error()}}
 }
 
 // checkKeyPair loads a certificate and key and records any problem. Empty files are only a warning, since a

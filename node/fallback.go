@@ -13,11 +13,11 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/fallbackqueue"
 	"quorumta/mail"
 	"quorumta/node/readiness"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 	"quorumta/smtp"
 )
 
@@ -62,7 +62,7 @@ func (n *node) dataFS() vfs.FS {
 
 // usesFallback reports whether any listener sets fallback_queue.
 func (n *node) usesFallback() bool {
-	return slices.ContainsFunc(n.listeners.Load().configured, func(l config.Listener) bool { return l.FallbackQueue != "" })
+	return slices.ContainsFunc(n.listeners.Load().configured, func(l value.Listener) bool { return l.FallbackQueue != "" })
 }
 
 // checkFallbackEligible returns why this node must not handle mail on its own, or nil.
@@ -165,6 +165,6 @@ func (n *node) mentionFallbackMail(err error) error {
 type fallbackStore struct{ *fallbackqueue.Queue }
 
 // Begin implements smtp.Fallback.
-func (s fallbackStore) Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (smtp.Upload, error) {
+func (s fallbackStore) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, received func(mail.MessageID) []byte) (smtp.Upload, error) {
 	return s.Queue.Begin(ctx, f, w, received), nil
 }

@@ -19,6 +19,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/test/nexthop"
@@ -26,6 +27,7 @@ import (
 	"quorumta/node/founding/setup"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -185,7 +187,7 @@ func (s *deviceSim) start(name string) {
 	}
 	f, err := config.Load(filepath.Join(s.dir, name, "quorumta.yaml"), "")
 	s.must(err)
-	f.Admin = config.Admin{}
+	f.Admin = value.Admin{}
 	f.DrainGrace = 0
 	f.Keep.FreeDisk = 16e6 // which keeps the ballast small
 	f.Data = filepath.Join(s.dir, name, "data")
@@ -340,7 +342,7 @@ func (s *deviceSim) drain() (histories [][]state.Record) {
 		time.Sleep(3 * time.Second)
 		histories = nil
 		empty := true
-		stale, err := q.Histories(s.t.Context(), queue.Span{}, func(h *queue.History) error {
+		stale, err := q.Histories(s.t.Context(), query.Span{}, func(h *query.History) error {
 			histories = append(histories, h.Records)
 			if h.Open {
 				empty = false

@@ -18,9 +18,10 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/system/totals"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/notes"
 	"quorumta/queue/search/words"
+	"quorumta/queue/state"
 )
 
 var fallbackSeed = flag.Uint64("fallback.seed", 1, "seed of the faults in TestFallbackQueueWithFlappingQuorum")
@@ -235,7 +236,7 @@ func TestFallbackMailBecomesOrdinaryMail(t *testing.T) {
 		if got := sums.Days[0]; got.Messages != 2 || got.Delivered != 4 || got.Failed != 1 {
 			s.t.Errorf("the totals are %+v, want 2 messages, 4 deliveries and 1 failure", got)
 		}
-		events, err := q.ApplicationEvents(ctx, "ups", map[uint16]queue.ApplicationCursor{}, time.Time{}, 100)
+		events, err := q.ApplicationEvents(ctx, "ups", map[uint16]state.ApplicationCursor{}, time.Time{}, 100)
 		s.must(err)
 		var kinds []event.Kind
 		for _, e := range events {
@@ -260,7 +261,7 @@ func TestLoneNodeKeepsSuspensionsAndLimits(t *testing.T) {
 		s.start("n1")
 		s.must(s.send("n1", "suspended", 1, "pager"))
 		s.expectReceivers("suspended", "")
-		if err := s.nodes["n1"].queue.Unnote(s.t.Context(), key, "ann", ""); !errors.Is(err, queue.ErrNoteLocalOnly) {
+		if err := s.nodes["n1"].queue.Unnote(s.t.Context(), key, "ann", ""); !errors.Is(err, notes.ErrLocalOnly) {
 			s.t.Fatalf("resuming returned %v", err)
 		}
 		s.expectReceivers("suspended", "pager")

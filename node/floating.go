@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/keepalived"
 	"quorumta/node/internal/floating"
 )
@@ -37,7 +38,7 @@ func (n *node) wireFloating() {
 }
 
 // describeForKeepalived returns the settings that decide whether a node can hold a floating address.
-func describeForKeepalived(f *config.File, listeners []config.Listener) floating.Node {
+func describeForKeepalived(f *config.File, listeners []value.Listener) floating.Node {
 	described := floating.Node{Metrics: f.Admin.Metrics}
 	if path, err := filepath.Abs(f.Path()); err == nil && path != packagedConfig {
 		described.Config = path

@@ -131,7 +131,7 @@ func (n *node) examine(f *config.File) gate.Findings {
 }
 
 // emptyCertificates returns a fault for each empty file among the certificates and keys that a start needs.
-func emptyCertificates(f *config.File) (faults config.Faults) {
+func emptyCertificates(f *config.File) (faults diagnostic.Faults) {
 	for _, n := range f.Needs() {
 		if !slices.Contains([]string{"tls.cert", "tls.key", "cluster.tls.ca", "cluster.tls.cert", "cluster.tls.key"}, n.Key) && !strings.HasPrefix(n.Key, "certificates[") {
 			continue
@@ -155,7 +155,7 @@ func checkUserExists(f *config.File) error {
 }
 
 // checkUserPermitted returns a fault if this process cannot become the user of f.
-func checkUserPermitted(f *config.File) config.Faults {
+func checkUserPermitted(f *config.File) diagnostic.Faults {
 	runAs, err := owner.Lookup(f.User)
 	if f.User == "" || err != nil || runAs.Self() || runAs.Permitted() == nil {
 		return nil

@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/memo"
 	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
@@ -138,13 +139,13 @@ func (d *guardedDirectory) apply(edit string) {
 func (d *guardedDirectory) relaysFor(address, path string) bool {
 	f, err := Load(path, "")
 	d.must(err)
-	f.Policy.Connect = slices.DeleteFunc(f.Policy.Connect, func(r config.Rule) bool { return r.Delay != "" })
-	f.Policy.RCPT = slices.DeleteFunc(f.Policy.RCPT, func(r config.Rule) bool { return r.Greylist != 0 || strings.Contains(r.Verdict, "policy_service") })
+	f.Policy.Connect = slices.DeleteFunc(f.Policy.Connect, func(r value.Rule) bool { return r.Delay != "" })
+	f.Policy.RCPT = slices.DeleteFunc(f.Policy.RCPT, func(r value.Rule) bool { return r.Greylist != 0 || strings.Contains(r.Verdict, "policy_service") })
 	script := "EHLO apps.example\n"
 	for _, sender := range []string{"app@apps.example", "ann@corp.example"} {
 		script += "MAIL FROM:<" + sender + ">\nRCPT TO:<bob@far.example>\nDATA\n\nhello\n.\nRSET\n"
 	}
-	return slices.ContainsFunc(f.Listeners, func(l config.Listener) bool {
+	return slices.ContainsFunc(f.Listeners, func(l value.Listener) bool {
 		if l.Local() || l.Name == "filtered" {
 			return false
 		}

@@ -15,7 +15,7 @@ import (
 	"quorumta/node/internal/impact"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"
-	"quorumta/queue"
+	"quorumta/queue/query"
 )
 
 const (
@@ -110,7 +110,7 @@ type historyFrom struct {
 }
 
 // Histories implements forecast.History.
-func (h historyFrom) Histories(ctx context.Context, s queue.Span, f func(*queue.History) error) ([]uint16, error) {
+func (h historyFrom) Histories(ctx context.Context, s query.Span, f func(*query.History) error) ([]uint16, error) {
 	s.From = max(s.From, h.first)
 	return h.History.Histories(ctx, s, f)
 }

@@ -9,6 +9,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/verify"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
@@ -19,7 +20,7 @@ import (
 )
 
 // listenerOptions returns the per-listener settings of l.
-func listenerOptions(f *config.File, l *config.Listener) smtp.ListenerOptions {
+func listenerOptions(f *config.File, l *value.Listener) smtp.ListenerOptions {
 	return smtp.ListenerOptions{
 		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Deduplicate, FallbackQueue: l.FallbackQueue, NoWait: l.NoWait,
 		Strict: l.Strict, PlaintextLogins: l.PlaintextAuth, NoReverseDNS: l.ReverseDNS != nil && !*l.ReverseDNS,
@@ -28,7 +29,7 @@ func listenerOptions(f *config.File, l *config.Listener) smtp.ListenerOptions {
 }
 
 // toSMTPListener converts a configured listener, without its certificates.
-func toSMTPListener(f *config.File, l *config.Listener) smtp.Listener {
+func toSMTPListener(f *config.File, l *value.Listener) smtp.Listener {
 	x := smtp.Listener{
 		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.TLSMode()), Proxy: l.Proxy, Logins: l.Logins, Own: listenerOptions(f, l),
 		PriorityFrom: l.Priority, Extensions: l.Extensions, Submission: submissionSettings(f, l.Submission),

@@ -21,6 +21,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/sim"
 	"quorumta/node/founding/setup"
@@ -147,9 +148,9 @@ func (s *stage) start(name string) {
 	}
 	f, err := config.Load(path, "")
 	s.must(err)
-	f.Admin = config.Admin{}
-	f.Keep.FreeDisk = 16e6                                 // which keeps the ballast small
-	f.Cluster.Heartbeat = config.Duration(5 * time.Second) // the slowest failover, and the fewest packets to simulate
+	f.Admin = value.Admin{}
+	f.Keep.FreeDisk = 16e6                                // which keeps the ballast small
+	f.Cluster.Heartbeat = value.Duration(5 * time.Second) // the slowest failover, and the fewest packets to simulate
 	f.Data = filepath.Join(s.dir, name, "data")
 	f.Log.To = filepath.Join(s.dir, name+".log")
 	s.must(os.MkdirAll(f.Data, 0o700))

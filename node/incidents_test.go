@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/sim"
@@ -290,5 +290,5 @@ func (s *stage) sendAsShop(interval time.Duration) (stop func()) {
 // operator returns a client of n2's admin API.
 func (s *stage) operator() *api.Client {
 	synctest.Wait()
-	return s.nodes["n2"].admin.ClientFor("ann", api.Permissions{Role: string(cluster.RoleOperator)})
+	return s.nodes["n2"].admin.ClientFor("ann", api.Permissions{Role: string(control.RoleOperator)})
 }

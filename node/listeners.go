@@ -18,15 +18,15 @@ import (
 
 // listenerSet holds the SMTP listeners that a node runs.
 type listenerSet struct {
-	configured []config.Listener
+	configured []value.Listener
 	// implicit holds the listener that the node adds for local programs, if any.
-	implicit []config.Listener
+	implicit []value.Listener
 	// postponed is set if the configuration has other listeners, which need a restart.
 	postponed bool
 }
 
 // all returns the configured listeners, followed by the implicit one.
-func (s *listenerSet) all() []config.Listener { return slices.Concat(s.configured, s.implicit) }
+func (s *listenerSet) all() []value.Listener { return slices.Concat(s.configured, s.implicit) }
 
 // listenersOf returns the listeners that a node with the configuration f runs.
 func listenersOf(f *config.File) *listenerSet {
@@ -37,7 +37,7 @@ func listenersOf(f *config.File) *listenerSet {
 // new certificate file, it returns the current ones instead.
 func (n *node) listenersAfterReload(f *config.File) (*listenerSet, error) {
 	certs := n.listenerCerts.WithIssued(f.ACME)
-	lacksCertificate := func(l config.Listener) bool {
+	lacksCertificate := func(l value.Listener) bool {
 		return smtp.TLSMode(l.TLSMode()) != smtp.TLSOff && certs.Server(l.Certificate) == nil
 	}
 	if f.Cluster.Witness == n.file.Cluster.Witness && !slices.ContainsFunc(f.Listeners, lacksCertificate) {
@@ -113,7 +113,7 @@ func hasSamePort(a, b string) bool {
 func (n *node) adoptListeners(set *listenerSet) {
 	before := n.listeners.Swap(set).all()
 	for _, l := range set.all() {
-		modeChanged := func(old config.Listener) bool { return old.Address == l.Address && old.SocketMode() != l.SocketMode() }
+		modeChanged := func(old value.Listener) bool { return old.Address == l.Address && old.SocketMode() != l.SocketMode() }
 		if strings.HasPrefix(l.Address, "/") && slices.ContainsFunc(before, modeChanged) {
 			if err := os.Chmod(l.Address, l.SocketMode()); err != nil {
 				n.log.Error("cannot change the permissions of a listener's socket; restart the node", "listener", l.Name, "error", err)

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/sendmail/maildrop"
 	"quorumta/internal/sendmail/submit"
 	"quorumta/node/internal/hostnames"
@@ -75,7 +75,7 @@ func (d *dropDirectories) current() map[string]dropForwarder {
 
 // forwardDropped starts and stops forwarders, so that each drop directory feeds the first listener that names
 // it.
-func (n *node) forwardDropped(ctx context.Context, drops *dropDirectories, listeners []config.Listener) {
+func (n *node) forwardDropped(ctx context.Context, drops *dropDirectories, listeners []value.Listener) {
 	wanted := map[string]string{}
 	for _, l := range slices.Backward(listeners) {
 		wanted[l.DropDir()] = l.Name

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/store"
+	"quorumta/cluster/survey"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/system/fips"
 	"quorumta/internal/system/pressure"
@@ -20,7 +21,7 @@ import (
 	"quorumta/node/founding/inherited"
 	"quorumta/node/internal/gate"
 	"quorumta/node/readiness"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
@@ -218,7 +219,7 @@ func (n *node) awaitLeaders(ctx context.Context) {
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for errors.Is(n.queue.Ready(), queue.ErrUnavailable) && !n.draining.Load() {
+	for errors.Is(n.queue.Ready(), intake.ErrUnavailable) && !n.draining.Load() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -276,7 +277,7 @@ func (n *node) stopAcceptingMail(ctx context.Context) error {
 // isSoleSurvivor reports whether this node depends on its fallback queue, and no peer can take its clients. A grace
 // period would then only prolong the outage.
 func (n *node) isSoleSurvivor() bool {
-	return n.usesFallback() && len(n.servingPeers()) == 0 && errors.Is(n.queue.Ready(), queue.ErrUnavailable)
+	return n.usesFallback() && len(n.servingPeers()) == 0 && errors.Is(n.queue.Ready(), intake.ErrUnavailable)
 }
 
 // shutDownGracefully transfers leadership, then lets sessions and deliveries finish. Leadership goes first, so
@@ -302,7 +303,7 @@ func (n *node) shutDownGracefully(ctx context.Context, deliver *component) {
 
 // leadsAnyShard reports whether this node leads any shard.
 func (n *node) leadsAnyShard() bool {
-	return slices.ContainsFunc(n.cluster.Nodes(), func(x cluster.NodeStatus) bool {
+	return slices.ContainsFunc(n.cluster.Nodes(), func(x survey.Node) bool {
 		return x.Name == n.cluster.Name() && len(x.Leads) > 0
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/node/keys/tokens"
@@ -19,7 +19,7 @@ func (n *node) wireTokens() (err error) {
 	n.tokens, err = tokens.New(tokens.Options{
 		Cluster: n.cluster, Name: n.file.Node,
 		Alive: func(name string) bool {
-			return slices.ContainsFunc(n.cluster.Nodes(), func(x cluster.NodeStatus) bool { return x.Name == name && x.Alive })
+			return slices.ContainsFunc(n.cluster.Nodes(), func(x survey.Node) bool { return x.Name == name && x.Alive })
 		},
 		Isolated: func() bool { return n.fallback.Len() > 0 && (!n.reachesQuorum() || !n.queue.CanCommit(0)) },
 		Dir:      filepath.Join(n.file.Data, "oauth"), Now: n.queue.Time, Log: n.log, Meter: n.telemetry.Meter("delivery"),

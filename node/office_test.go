@@ -13,6 +13,7 @@ import (
 	"quorumta/internal/test/outage"
 	"quorumta/internal/test/sim"
 	"quorumta/queue"
+	"quorumta/queue/query"
 )
 
 var officeOutages = flag.Int("outages", 6, "the number of outages to generate for each kind of office")
@@ -64,7 +65,7 @@ func (o *office) restartAtNight() {
 		o.start(name)
 		time.Sleep(20 * time.Second)
 	}
-	_, err := o.nodes["n1"].queue.OperateAll(o.t.Context(), queue.ActionRetry, queue.Selection{}, "ann", "")
+	_, err := o.nodes["n1"].queue.OperateAll(o.t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
 	o.must(err)
 	time.Sleep(3 * time.Minute)
 }
@@ -183,7 +184,7 @@ func TestUnspecificDeferralIsNotified(t *testing.T) {
 				if kind.mx {
 					time.Sleep(3 * time.Minute)
 					o.expectNotifications(0)
-					_, err := o.nodes["n1"].queue.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "ann", "")
+					_, err := o.nodes["n1"].queue.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
 					o.must(err)
 				}
 				o.await("the alert", time.Now(), 2*time.Minute, func() bool { return len(o.received("", "Mail to big.example", "firing")) > 0 })

@@ -15,6 +15,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	stateroster "quorumta/queue/state/roster"
 )
 
 const (
@@ -128,7 +129,7 @@ func (n *node) scanOldMail(ctx context.Context, led, followed []uint16) *oldMail
 		config: n.running.Load(), led: led, versions: map[uint16]state.Version{}, expires: n.queue.Time().Add(maxOldMailScanAge),
 	}
 	for _, shard := range led {
-		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
+		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *stateroster.Recipient) {
 			stuck := n.isStuck(scan, m, r)
 			if stuck && isLeftToSender(m, r) {
 				scan.addEveryday(m, r)
@@ -146,7 +147,7 @@ func (n *node) scanOldMail(ctx context.Context, led, followed []uint16) *oldMail
 		if len(scan.everyday) == 0 {
 			break
 		}
-		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
+		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *stateroster.Recipient) {
 			if d := scan.everyday[oldEnvelopeOf(m, r)]; d != nil && n.isStuck(scan, m, r) {
 				d.repeated = true
 			}
@@ -188,7 +189,7 @@ func (s *oldMailScan) admit(old alert.OldMail) bool {
 }
 
 // addEveryday records a recipient that is deferred for an everyday reason.
-func (s *oldMailScan) addEveryday(m *state.Message, r *state.Recipient) {
+func (s *oldMailScan) addEveryday(m *state.Message, r *stateroster.Recipient) {
 	e := oldEnvelopeOf(m, r)
 	if d := s.everyday[e]; d != nil {
 		d.repeated = d.repeated || d.id != m.Accepted.ID
@@ -198,12 +199,12 @@ func (s *oldMailScan) addEveryday(m *state.Message, r *state.Recipient) {
 }
 
 // oldEnvelopeOf returns the envelope of a recipient.
-func oldEnvelopeOf(m *state.Message, r *state.Recipient) oldEnvelope {
+func oldEnvelopeOf(m *state.Message, r *stateroster.Recipient) oldEnvelope {
 	return oldEnvelope{mail.Fold(m.Accepted.Envelope.From.String()), mail.Fold(r.Address.String())}
 }
 
 // describeOldMail returns the entry for a recipient that deserves a warning.
-func describeOldMail(m *state.Message, r *state.Recipient) alert.OldMail {
+func describeOldMail(m *state.Message, r *stateroster.Recipient) alert.OldMail {
 	reply := mailflow.WithoutSubject(r.Reply, m.Accepted.Subject)
 	old := alert.OldMail{Application: m.Accepted.Owner().String(), Host: r.Host, Reply: reply.Text, Since: m.At}
 	if reply.Code != 0 {
@@ -213,7 +214,7 @@ func describeOldMail(m *state.Message, r *state.Recipient) alert.OldMail {
 }
 
 // eachOldRecipient calls f for the queued recipients of a shard's messages that are older than alert.OldMailAge.
-func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard uint16, f func(*state.Message, *state.Recipient)) {
+func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard uint16, f func(*state.Message, *stateroster.Recipient)) {
 	scan.versions[shard] = state.Version{}
 	_ = n.queue.View(shard, func(r state.Reader) { // a replica that has just closed has a new leader
 		scan.versions[shard] = state.VersionOf(r)
@@ -236,9 +237,9 @@ func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard ui
 }
 
 // isStuck reports whether a recipient of one of our clients has been deferred for alert.OldMailAge.
-func (n *node) isStuck(scan *oldMailScan, m *state.Message, r *state.Recipient) bool {
+func (n *node) isStuck(scan *oldMailScan, m *state.Message, r *stateroster.Recipient) bool {
 	switch {
-	case m.Held || m.Suspended || r.Phase == state.Held || r.Error == event.ErrorNone:
+	case m.Held || m.Suspended || r.Phase == stateroster.Held || r.Error == event.ErrorNone:
 		return false
 	case m.Accepted.Originator() == mail.RelayApplication() || !n.queue.IsOwnMail(&m.Accepted):
 		return false
@@ -247,7 +248,7 @@ func (n *node) isStuck(scan *oldMailScan, m *state.Message, r *state.Recipient) 
 }
 
 // isLeftToSender reports whether a recipient has a wrong address or a full mailbox, and its sender is due a bounce.
-func isLeftToSender(m *state.Message, r *state.Recipient) bool {
+func isLeftToSender(m *state.Message, r *stateroster.Recipient) bool {
 	class := providers.Default().Classify(providers.Source{Stage: site.StageOf(r.Error)}, r.Reply)
 	everyday := (mailflow.IsEveryday(r.Reply, class) && class.Meaning != "greylisted") || mailflow.IsUnknownDomain(r.Reply)
 	return everyday && !m.Accepted.Envelope.From.IsNull() && r.Notify.Wants(mail.NotifyFailure)

@@ -25,8 +25,8 @@ import (
 	"quorumta/mail"
 	"quorumta/node/forecast"
 	"quorumta/node/rules"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -171,11 +171,11 @@ const previewContent = "From: Ann <ann@corp.example>\r\nTo: bob@dest.example\r\n
 
 // fakeHistory implements forecast.History.
 type fakeHistory struct {
-	messages   []*queue.History
+	messages   []*query.History
 	hasContent bool
 }
 
-func (h *fakeHistory) Histories(_ context.Context, s queue.Span, f func(*queue.History) error) ([]uint16, error) {
+func (h *fakeHistory) Histories(_ context.Context, s query.Span, f func(*query.History) error) ([]uint16, error) {
 	for _, m := range h.messages {
 		if m.Records[0].ID < s.From {
 			continue
@@ -187,9 +187,9 @@ func (h *fakeHistory) Histories(_ context.Context, s queue.Span, f func(*queue.H
 	return nil, nil
 }
 
-func (h *fakeHistory) HasContent(*queue.History) bool { return h.hasContent }
+func (h *fakeHistory) HasContent(*query.History) bool { return h.hasContent }
 
-func (h *fakeHistory) Sent(context.Context, *queue.History, int64) (io.Reader, error) {
+func (h *fakeHistory) Sent(context.Context, *query.History, int64) (io.Reader, error) {
 	return strings.NewReader(previewContent), nil
 }
 
@@ -213,7 +213,7 @@ func (h *fakeHistory) add(t *testing.T, from string, to []string, inputs policy.
 	for _, address := range to {
 		a.Envelope.Recipients = append(a.Envelope.Recipients, mail.Recipient{Address: parse(address)})
 	}
-	m := &queue.History{}
+	m := &query.History{}
 	for _, e := range append([]event.Event{a}, more...) {
 		m.Records = append(m.Records, state.Record{ID: a.ID, At: at, Event: e})
 	}

@@ -31,11 +31,11 @@ const (
 
 // implicitLocalListener returns the listener that a node adds for local programs. It returns nil if the
 // configuration has one, or if this is a witness or not the host's primary node.
-func implicitLocalListener(f *config.File) []config.Listener {
+func implicitLocalListener(f *config.File) []value.Listener {
 	if f.Cluster.Witness || !isPrimaryNodeOfHost(f) {
 		return nil
 	}
-	l := config.Listener{Name: programsListener, Address: programsSocket, Submission: &config.Submission{}}
+	l := value.Listener{Name: programsListener, Address: programsSocket, Submission: &value.Submission{}}
 	for _, other := range f.Listeners {
 		if other.DropDir() == value.DropDir || other.Address == l.Address {
 			return nil
@@ -44,7 +44,7 @@ func implicitLocalListener(f *config.File) []config.Listener {
 			l.Name = "programs of the host"
 		}
 	}
-	return []config.Listener{l}
+	return []value.Listener{l}
 }
 
 // isPrimaryNodeOfHost reports whether f is in the default directory, or its user owns the drop directory.

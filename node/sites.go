@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/hopname"
 )
 
@@ -59,7 +60,7 @@ func (n *node) lookupSiteName(name string) (isHop bool, setting string, hosts []
 		setting = "router"
 	case slices.ContainsFunc(f.Transports, func(t config.Transport) bool { return strings.EqualFold(t.Name, name) }):
 		setting = "transport"
-	case slices.ContainsFunc(f.Sites, func(s config.Site) bool { return strings.EqualFold(s.Name, name) }):
+	case slices.ContainsFunc(f.Sites, func(s value.Site) bool { return strings.EqualFold(s.Name, name) }):
 		setting = "site rule"
 	}
 	return isHop, setting, slices.Compact(hosts)

@@ -4,12 +4,13 @@ import (
 	"cmp"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy/submission"
 	"quorumta/smtp"
 )
 
 // submissionSettings converts a listener's submission section. It returns nil if there is none.
-func submissionSettings(f *config.File, s *config.Submission) *smtp.Submission {
+func submissionSettings(f *config.File, s *value.Submission) *smtp.Submission {
 	if s == nil {
 		return nil
 	}

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 func TestSubmissionRemovesBlindCopiesByDefault(t *testing.T) {
 	for _, c := range []struct{ set, want []string }{
 		{nil, []string{"Bcc", "Resent-Bcc"}}, {[]string{}, nil}, {[]string{"X-*"}, []string{"Bcc", "Resent-Bcc", "X-*"}},
 	} {
-		if got := submissionSettings(&config.File{}, &config.Submission{HeadersRemove: c.set}); !slices.Equal(got.Remove, c.want) || got.KeepBlindCopies != (c.want == nil) {
+		if got := submissionSettings(&config.File{}, &value.Submission{HeadersRemove: c.set}); !slices.Equal(got.Remove, c.want) || got.KeepBlindCopies != (c.want == nil) {
 			t.Errorf("headers_remove %#v gives %+v, want %v", c.set, got, c.want)
 		}
 	}

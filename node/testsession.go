@@ -15,6 +15,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/mail"
 	"quorumta/node/counting"
@@ -27,7 +28,7 @@ import (
 // opens no listener.
 type Session struct {
 	File     *config.File
-	Listener *config.Listener
+	Listener *value.Listener
 	Client   dialogue.Client
 	// Name overrides the client's reverse DNS name. If it is empty, DNS is queried.
 	Name string

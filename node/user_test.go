@@ -28,7 +28,7 @@ func TestMissingDirectoriesAreCreated(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	f := &config.File{Data: filepath.Join(dir, "lib", "data") + "/", Admin: config.Admin{Socket: filepath.Join(dir, "run", "admin.sock")}}
+	f := &config.File{Data: filepath.Join(dir, "lib", "data") + "/", Admin: value.Admin{Socket: filepath.Join(dir, "run", "admin.sock")}}
 	if err := chownNodeFiles(f, runAs); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestMissingDirectoriesAreCreated(t *testing.T) {
 // TestPrivilegedPortsKeepBindCapability covers the web UI, API and metrics listeners.
 func TestPrivilegedPortsKeepBindCapability(t *testing.T) {
 	t.Parallel()
-	for _, f := range []*config.File{{Web: config.Web{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: config.Admin{Metrics: ":80"}}} {
+	for _, f := range []*config.File{{Web: value.Web{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: value.Admin{Metrics: ":80"}}} {
 		if keep := requiredCapabilities(f, owner.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
 			t.Errorf("requiredCapabilities(%+v) = %v, want CAP_NET_BIND_SERVICE", f.Web, keep)
 		}

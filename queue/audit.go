@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/system/rpc"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -33,7 +34,7 @@ func (q *Queue) AuditEpoch() uint32 {
 func (q *Queue) auditShard() (uint16, error) {
 	shards := q.members.Shards()
 	if len(shards) == 0 {
-		return 0, ErrNoMap
+		return 0, query.ErrNoMap
 	}
 	return shards[0], nil
 }
@@ -69,7 +70,7 @@ func (q *Queue) ViewAudit(f func(r state.Reader, leads bool)) error {
 }
 
 // ReadAudit returns a page of the audit log from its leader or, if that does not respond, from another replica.
-func (q *Queue) ReadAudit(ctx context.Context, query state.AuditQuery) (state.AuditPage, error) {
+func (q *Queue) ReadAudit(ctx context.Context, request state.AuditQuery) (state.AuditPage, error) {
 	shard, err := q.auditShard()
 	if err != nil {
 		return state.AuditPage{}, err
@@ -77,7 +78,7 @@ func (q *Queue) ReadAudit(ctx context.Context, query state.AuditQuery) (state.Au
 	ask := func(node string) (state.AuditPage, error) {
 		ctx, cancel := context.WithTimeout(ctx, auditReadTimeout)
 		defer cancel()
-		return callAudit.Call(ctx, q.members.Call, node, query)
+		return callAudit.Call(ctx, q.members.Call, node, request)
 	}
 	leader := q.members.Leader(shard)
 	if leader != q.self.Node && q.members.Alive(leader) {
@@ -85,7 +86,7 @@ func (q *Queue) ReadAudit(ctx context.Context, query state.AuditQuery) (state.Au
 			return page, nil
 		}
 	}
-	if page, err := q.serveAudit(ctx, query); err == nil {
+	if page, err := q.serveAudit(ctx, request); err == nil {
 		return page, nil
 	}
 	for _, node := range q.members.Holders(shard) {
@@ -93,7 +94,7 @@ func (q *Queue) ReadAudit(ctx context.Context, query state.AuditQuery) (state.Au
 			return page, nil
 		}
 	}
-	return state.AuditPage{}, fmt.Errorf("cannot read the audit log in shard %d: %w", shard, ErrNoReplica)
+	return state.AuditPage{}, fmt.Errorf("cannot read the audit log in shard %d: %w", shard, query.ErrNoReplica)
 }
 
 // serveAudit returns a page of this node's replica of the audit log.

@@ -7,6 +7,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -35,7 +36,7 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, e *event.Bounced,
 	case (result == state.Unknown || result == state.Stale) && unknown:
 		return q.confirmFromHistory(ctx, id, g.Events[0], start)
 	case result == state.Unknown, result == state.Stale:
-		return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
+		return fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
 	}
 	return fmt.Errorf("cannot bounce %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, result)
 }

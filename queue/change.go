@@ -8,11 +8,14 @@ import (
 	"slices"
 	"sync"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
-	"quorumta/queue/clock"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -66,9 +69,9 @@ const SkippedInseparable = "the expression matches the recipients only together,
 // effectOf returns the effect on a message, given the results of commitChange.
 func (c Change) effectOf(e Effect, changed bool, err error) Effect {
 	switch {
-	case errors.Is(err, cluster.ErrUnknownOutcome):
+	case errors.Is(err, group.ErrUnknownOutcome):
 		e.Unknown = true
-	case errors.Is(err, ErrNotFound):
+	case errors.Is(err, office.ErrNotFound):
 		e.Skipped = SkippedGone
 	case err != nil:
 		e.Skipped = SkippedFailed
@@ -80,7 +83,7 @@ func (c Change) effectOf(e Effect, changed bool, err error) Effect {
 
 // ChangeOne applies a change to the recipients of one message that pass the filters and the scope of s. It returns the
 // same errors as Operate. The effect is valid even with an error.
-func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s Selection) (Effect, error) {
+func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s query.Selection) (Effect, error) {
 	e := Effect{ID: id}
 	events, err := c.events()
 	if err == nil {
@@ -90,7 +93,7 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s Se
 		return c.effectOf(e, false, err), err
 	}
 	// The state machine ignores a hold or removal of a whole message that changes nothing.
-	if s == (Selection{}) && !c.DryRun && (c.Act == ActionHold || c.Act == ActionRemove) {
+	if s == (query.Selection{}) && !c.DryRun && (c.Act == ActionHold || c.Act == ActionRemove) {
 		changed, err := q.commitChange(ctx, event.Group{ID: id, Events: events}, false)
 		return c.effectOf(e, changed, err), err
 	}
@@ -114,7 +117,7 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s Se
 
 // retryChanged makes the recipients of a target due after c has changed them. If that fails, they wait for their next
 // scheduled attempt.
-func (q *Queue) retryChanged(ctx context.Context, c Change, t Target) {
+func (q *Queue) retryChanged(ctx context.Context, c Change, t query.Target) {
 	if c.Act == ActionRelease {
 		released, err := q.Queued(ctx, t.Message.Accepted.ID)
 		if err != nil {
@@ -136,7 +139,7 @@ const maxRemovalTries = 10
 
 // repeatRemoval plans a removal again after it has had no effect. That of single recipients is rejected if one of them
 // has completed, or an alias was expanded, since the message was read. It does nothing for other changes.
-func (q *Queue) repeatRemoval(ctx context.Context, c Change, t Target) (changed bool, err error) {
+func (q *Queue) repeatRemoval(ctx context.Context, c Change, t query.Target) (changed bool, err error) {
 	if c.Act != ActionRemove {
 		return false, nil
 	}
@@ -155,7 +158,7 @@ func (q *Queue) repeatRemoval(ctx context.Context, c Change, t Target) (changed 
 			return changed, err
 		}
 	}
-	return false, fmt.Errorf("%w: the recipients of %s keep changing; try again", ErrRefused, t.Message.Accepted.ID)
+	return false, fmt.Errorf("%w: the recipients of %s keep changing; try again", edit.ErrRefused, t.Message.Accepted.ID)
 }
 
 // queuedSuccessors returns the queued recipients among the given ones and those that have replaced them, except for
@@ -192,7 +195,7 @@ func (q *Queue) Queued(ctx context.Context, id mail.MessageID) (m *state.Message
 		return stale, err
 	})
 	if err == nil && m == nil {
-		err = fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
+		err = fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
 	}
 	return m, err
 }
@@ -207,7 +210,7 @@ func (q *Queue) untilCurrent(ctx context.Context, read func() (stale []uint16, e
 		if err != nil || len(stale) == 0 {
 			return err
 		}
-		if !clock.Pause(waiting, leaderTimeout/25) {
+		if !ctxtime.Sleep(waiting, leaderTimeout/25) {
 			return noLeader(stale[0])
 		}
 	}
@@ -215,19 +218,19 @@ func (q *Queue) untilCurrent(ctx context.Context, read func() (stale []uint16, e
 
 // noLeader returns the ErrUnavailable of a shard without a reachable leader.
 func noLeader(shard uint16) error {
-	return fmt.Errorf("%w: shard %d has no leader; start the nodes that are down", ErrUnavailable, shard)
+	return fmt.Errorf("%w: shard %d has no leader; start the nodes that are down", intake.ErrUnavailable, shard)
 }
 
 // EachSelected calls f with the selected messages, a page of one shard at a time. The calls for different shards
 // are concurrent, so that their timeouts do not add up. A shard is abandoned if f fails or the shard has no
 // leader, since another replica may be out of date; the other shards continue.
-func (q *Queue) EachSelected(ctx context.Context, s Selection, f func(shard uint16, page []*state.Message) error) error {
+func (q *Queue) EachSelected(ctx context.Context, s query.Selection, f func(shard uint16, page []*state.Message) error) error {
 	_, err := q.eachSelected(ctx, s, f)
 	return err
 }
 
 // eachSelected is EachSelected, and also reports whether a page had ShardPage.Unlocated set.
-func (q *Queue) eachSelected(ctx context.Context, s Selection, f func(shard uint16, page []*state.Message) error) (unlocated bool, failed error) {
+func (q *Queue) eachSelected(ctx context.Context, s query.Selection, f func(shard uint16, page []*state.Message) error) (unlocated bool, failed error) {
 	var after map[uint16]mail.MessageID // nil at first, for all shards
 	for after == nil || len(after) > 0 {
 		pages, err := q.currentPages(ctx, s, after)
@@ -259,7 +262,7 @@ func (q *Queue) eachSelected(ctx context.Context, s Selection, f func(shard uint
 }
 
 // currentPages is query.Client.ListShards, repeated for as long as an election may take if a page is stale.
-func (q *Queue) currentPages(ctx context.Context, s Selection, after map[uint16]mail.MessageID) (pages []query.ShardPage, err error) {
+func (q *Queue) currentPages(ctx context.Context, s query.Selection, after map[uint16]mail.MessageID) (pages []query.ShardPage, err error) {
 	_ = q.untilCurrent(ctx, func() (stale []uint16, _ error) { // the pages say which shards remain stale
 		pages, err = q.queries.ListShards(ctx, s, after, operationPageSize)
 		for _, p := range pages {
@@ -274,7 +277,7 @@ func (q *Queue) currentPages(ctx context.Context, s Selection, after map[uint16]
 
 // ChangeAll applies a change to all selected recipients, and calls report for each message, one call at a time. If a shard
 // fails, ChangeAll continues with the others and returns the error, which is one of Operate's or EachTarget's.
-func (q *Queue) ChangeAll(ctx context.Context, c Change, s Selection, report func(Effect)) error {
+func (q *Queue) ChangeAll(ctx context.Context, c Change, s query.Selection, report func(Effect)) error {
 	events, err := c.events()
 	if err == nil {
 		err = q.checkFormatVersion(event.Group{Events: events})
@@ -283,7 +286,7 @@ func (q *Queue) ChangeAll(ctx context.Context, c Change, s Selection, report fun
 		return err
 	}
 	var reporting sync.Mutex
-	return q.EachTarget(ctx, s, func(shard uint16, page []Target) error {
+	return q.EachTarget(ctx, s, func(shard uint16, page []query.Target) error {
 		effects, err := q.changePage(ctx, c, shard, page)
 		reporting.Lock()
 		defer reporting.Unlock()
@@ -296,10 +299,10 @@ func (q *Queue) ChangeAll(ctx context.Context, c Change, s Selection, report fun
 
 // changePage applies a change to several messages of one shard. Those with an unknown outcome are retried one by
 // one.
-func (q *Queue) changePage(ctx context.Context, c Change, shard uint16, page []Target) (effects []Effect, failed error) {
+func (q *Queue) changePage(ctx context.Context, c Change, shard uint16, page []query.Target) (effects []Effect, failed error) {
 	var groups []event.Group
 	var proposed []Effect
-	var targets []Target
+	var targets []query.Target
 	for _, t := range page {
 		e, g := q.plan(c, t)
 		if e.Skipped != "" || c.DryRun {
@@ -318,22 +321,22 @@ func (q *Queue) changePage(ctx context.Context, c Change, shard uint16, page []T
 		var err error
 		switch {
 		case v.Definite() && v.Result == state.Unknown:
-			err = ErrNotFound
+			err = office.ErrNotFound
 		case v.Definite() && (v.Result.OK() || v.Result == state.Stale):
 			changed = v.Result.OK()
 		case failed != nil: // retrying the others would time out as well
 			unknown := !v.Definite() && !v.NotProposed()
-			err = markUnknown(ErrUnavailable, unknown)
-			failed = markUnknown(failed, unknown && !errors.Is(failed, cluster.ErrUnknownOutcome))
+			err = markUnknown(intake.ErrUnavailable, unknown)
+			failed = markUnknown(failed, unknown && !errors.Is(failed, group.ErrUnknownOutcome))
 		default:
 			changed, err = q.commitChange(ctx, groups[i], !v.Definite() && !v.NotProposed())
-			if !errors.Is(err, ErrNotFound) {
+			if !errors.Is(err, office.ErrNotFound) {
 				failed = err
 			}
 		}
 		if err == nil && !changed {
 			changed, err = q.repeatRemoval(ctx, c, targets[i])
-			if !errors.Is(err, ErrNotFound) {
+			if !errors.Is(err, office.ErrNotFound) {
 				failed = cmp.Or(failed, err)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 )
 
 // maxLeaderSkew is how far the clocks of two leaders may differ.
@@ -29,7 +30,7 @@ func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, actio
 			}
 		}
 	}
-	return fmt.Errorf("%w: %s left the queue in the meantime; run 'quorumta queue show' for its history", ErrNotFound, id)
+	return fmt.Errorf("%w: %s left the queue in the meantime; run 'quorumta queue show' for its history", office.ErrNotFound, id)
 }
 
 // equalEvents reports whether two events have the same encoding.

@@ -9,6 +9,7 @@ import (
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/office"
 )
 
@@ -25,7 +26,7 @@ func (q *Queue) ContentPrefix(ctx context.Context, id mail.MessageID, maxBytes i
 			return nil, false, err
 		}
 		if undelivered == nil {
-			return nil, false, fmt.Errorf("%w: %s has left the queue, and content can be shown only for queued messages and dead letters", ErrNotFound, id)
+			return nil, false, fmt.Errorf("%w: %s has left the queue, and content can be shown only for queued messages and dead letters", office.ErrNotFound, id)
 		}
 	}
 	a := history[0].Event.(*event.Accepted)
@@ -65,5 +66,5 @@ func (q *Queue) readPart(ctx context.Context, a *event.Accepted, n uint32) (part
 			return part, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: no reachable node has an intact copy of %s", ErrUnavailable, a.ID)
+	return nil, fmt.Errorf("%w: no reachable node has an intact copy of %s", intake.ErrUnavailable, a.ID)
 }

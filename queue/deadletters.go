@@ -11,22 +11,9 @@ import (
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/internal/deadletter"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
-)
-
-// Types for selecting retained messages; see package query.
-type (
-	Retained        = query.Retained
-	RetainedQuery   = query.RetainedQuery
-	RecipientFilter = query.RecipientFilter
-)
-
-// The values of RecipientFilter.
-const (
-	AllRecipients        = query.AllRecipients
-	FailedRecipients     = query.FailedRecipients
-	DeadLetterRecipients = query.DeadLetterRecipients
 )
 
 // UnreportedRecipients returns the failed recipients of a message in a replica whose bounces have failed, and those whose
@@ -46,7 +33,7 @@ func (q *Queue) linkReports(g event.Group) event.Group {
 }
 
 // newLeaderTask returns the background work of a shard's active leader.
-func (q *Queue) newLeaderTask() func(context.Context, *Leader) {
+func (q *Queue) newLeaderTask() func(context.Context, *office.Leader) {
 	sweeper := deadletter.NewSweeper(deadletter.Options{
 		Replicas:  &q.shards,
 		Clock:     q.clock,
@@ -55,7 +42,7 @@ func (q *Queue) newLeaderTask() func(context.Context, *Leader) {
 		Log:       q.o.Log,
 		Meter:     q.o.Meter,
 	})
-	return func(ctx context.Context, l *Leader) {
+	return func(ctx context.Context, l *office.Leader) {
 		var sweeping sync.WaitGroup
 		sweeping.Go(func() { sweeper.Run(ctx, l) })
 		sweeping.Go(func() { q.archiveTotalsLoop(ctx, l.Shard()) })
@@ -85,7 +72,7 @@ func (q *Queue) Undelivered(ctx context.Context, id mail.MessageID) (*state.Unde
 	if q.o.Level() < event.DeadLettersVersion {
 		return nil, nil
 	}
-	page, _, err := q.queries.Retained(ctx, id.Shard(), RetainedQuery{ID: id, Only: FailedRecipients}, query.RetainedCursor{})
+	page, _, err := q.queries.Retained(ctx, id.Shard(), query.RetainedQuery{ID: id, Only: query.FailedRecipients}, query.RetainedCursor{})
 	if err != nil || len(page.Messages) == 0 {
 		return nil, err
 	}
@@ -94,13 +81,13 @@ func (q *Queue) Undelivered(ctx context.Context, id mail.MessageID) (*state.Unde
 
 // EachRetained calls f with the selected messages, a page of one shard at a time. A shard is abandoned if f fails
 // or the shard has no leader; the other shards continue. It returns ErrTooNew until the upgrade is finished.
-func (q *Queue) EachRetained(ctx context.Context, s RetainedQuery, f func(page []Retained) error) error {
+func (q *Queue) EachRetained(ctx context.Context, s query.RetainedQuery, f func(page []query.Retained) error) error {
 	shards := q.members.Shards()
 	switch {
 	case len(shards) == 0:
-		return ErrNoMap
+		return query.ErrNoMap
 	case q.o.Level() < event.DeadLettersVersion:
-		return ErrTooNew
+		return office.ErrTooNew
 	}
 	var errs []error
 	for _, shard := range shards {
@@ -112,7 +99,7 @@ func (q *Queue) EachRetained(ctx context.Context, s RetainedQuery, f func(page [
 }
 
 // eachRetainedIn is EachRetained for one shard.
-func (q *Queue) eachRetainedIn(ctx context.Context, shard uint16, s RetainedQuery, f func([]Retained) error) error {
+func (q *Queue) eachRetainedIn(ctx context.Context, shard uint16, s query.RetainedQuery, f func([]query.Retained) error) error {
 	for after := new(query.RetainedCursor); after != nil; {
 		var page query.RetainedPage
 		err := q.untilCurrent(ctx, func() ([]uint16, error) {
@@ -147,7 +134,7 @@ func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, only []uint32, b
 		return markUnknown(err, unknown)
 	}
 	if !result.OK() && !unknown {
-		return fmt.Errorf("%w among the dead letters: %s", ErrNotFound, id)
+		return fmt.Errorf("%w among the dead letters: %s", office.ErrNotFound, id)
 	}
 	q.o.Log.Info("dismissed a dead letter", "id", id, "by", by)
 	return nil

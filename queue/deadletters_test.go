@@ -17,13 +17,15 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
 // failingQueue is a queue in which a test decides the outcomes.
 type failingQueue struct {
 	*testQueue
-	leader *Leader
+	leader *office.Leader
 }
 
 // withFailures runs f in virtual time.
@@ -95,7 +97,7 @@ func (h failingQueue) expect(id mail.MessageID, want string) {
 	h.t.Helper()
 	time.Sleep(2 * time.Second)
 	var dead []uint32
-	h.must(h.EachRetained(h.t.Context(), RetainedQuery{ID: id, Only: DeadLetterRecipients}, func(page []Retained) error {
+	h.must(h.EachRetained(h.t.Context(), query.RetainedQuery{ID: id, Only: query.DeadLetterRecipients}, func(page []query.Retained) error {
 		for _, m := range page {
 			dead = m.Recipients
 		}
@@ -112,8 +114,8 @@ func (h failingQueue) expect(id mail.MessageID, want string) {
 }
 
 // resendAll resends in bulk and returns the copies.
-func (h failingQueue) resendAll(only RecipientFilter) (copies []mail.MessageID) {
-	err := h.ResendAll(h.t.Context(), BulkResend{Query: RetainedQuery{Only: only}, By: "op"}, nil, func(e ResendEffect) {
+func (h failingQueue) resendAll(only query.RecipientFilter) (copies []mail.MessageID) {
+	err := h.ResendAll(h.t.Context(), BulkResend{Query: query.RetainedQuery{Only: only}, By: "op"}, nil, func(e ResendEffect) {
 		if e.Copy != "" {
 			copies = append(copies, e.Copy)
 		}
@@ -241,7 +243,7 @@ func TestConcurrentBulkResendsSendNothingTwice(t *testing.T) {
 			var copies [3][]mail.MessageID
 			var commands sync.WaitGroup
 			for i := range copies {
-				commands.Go(func() { copies[i] = h.resendAll(FailedRecipients) })
+				commands.Go(func() { copies[i] = h.resendAll(query.FailedRecipients) })
 			}
 			commands.Wait()
 			all := slices.Concat(copies[:]...)
@@ -253,7 +255,7 @@ func TestConcurrentBulkResendsSendNothingTwice(t *testing.T) {
 			}
 			h.reject(h.bounce(all[0], 0), 0, 1)
 			time.Sleep(2 * time.Second)
-			if got := h.pending(h.resendAll(FailedRecipients)); got != "[bad]" {
+			if got := h.pending(h.resendAll(query.FailedRecipients)); got != "[bad]" {
 				t.Errorf("the repetition goes to %s, want only the recipient that failed again", got)
 			}
 		})
@@ -264,13 +266,13 @@ func TestBulkResendDoesNotResendItsCopies(t *testing.T) {
 	withFailures(t, Options{Retention: retain(Retention{Content: time.Hour})}, func(t *testing.T, h failingQueue) {
 		h.succeed(h.accept(10, "a@b.example"), 0)
 		h.must(h.Bounce(t.Context(), h.accept(10, "stopped@b.example"), &event.Bounced{By: "op"}, nil))
-		copies := h.resendAll(AllRecipients)
+		copies := h.resendAll(query.AllRecipients)
 		if got := h.pending(copies); got != "[a]" {
 			t.Fatalf("the copies go to %s, want [a]", got)
 		}
 		h.succeed(copies[0], 0)
 		time.Sleep(time.Second)
-		if again := h.resendAll(AllRecipients); len(again) > 0 {
+		if again := h.resendAll(query.AllRecipients); len(again) > 0 {
 			t.Errorf("the repetition queued %v", again)
 		}
 	})
@@ -291,7 +293,7 @@ func TestResendOfFailedAliasMembers(t *testing.T) {
 		h.succeed(id, 2)
 		h.reject(h.bounce(id, 3, 5), 0)
 		h.expect(id, "content true, dead [3 5], bounces failed")
-		copies := h.resendAll(DeadLetterRecipients)
+		copies := h.resendAll(query.DeadLetterRecipients)
 		if got := h.pending(copies); got != "[bad broken]" {
 			t.Fatalf("the copy goes to %s, want [bad broken]", got)
 		}

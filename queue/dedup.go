@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group"
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -28,36 +29,17 @@ const (
 	maxOwnerWait = 10 * time.Second
 )
 
-// Fingerprint identifies a submission, so that a resubmitted message can be deduplicated.
-type Fingerprint = intake.Fingerprint
-
-// NewFingerprint starts the fingerprint of a message from submitter (a user or client) to the accepted recipients.
-// The caller writes the message content to it. It returns nil if there is no Message-ID.
-func NewFingerprint(submitter string, e *mail.Envelope, messageID string) *Fingerprint {
-	return intake.NewFingerprint(submitter, e, messageID)
-}
-
-// RetryFingerprint returns the fingerprint of a message whose client marks its attempts with a secret token.
-func RetryFingerprint(token string, recipients []mail.Address) *Fingerprint {
-	return intake.RetryFingerprint(token, recipients)
-}
-
-// NamedFingerprint returns the fingerprint of a message whose client supplied an idempotency key.
-func NamedFingerprint(submitter, key string) *Fingerprint {
-	return intake.NamedFingerprint(submitter, key)
-}
-
 // BeginDeduplicated is Begin with deduplication: if the same message was submitted to any node within the last two
 // hours, Commit returns the first ID. A transaction that produces several messages starts one with BeginDeduplicated
 // and the others with Begin.
 //
 // Unless w is nil, the upload outlasts an outage for as long as w waits.
-func (q *Queue) BeginDeduplicated(ctx context.Context, f *Fingerprint, w OutageWaiter, prefix func(mail.MessageID) []byte) (*Upload, error) {
+func (q *Queue) BeginDeduplicated(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, prefix func(mail.MessageID) []byte) (*intake.Upload, error) {
 	return q.intake.Begin(ctx, f, w, prefix)
 }
 
 // Find returns the ID of the message that was submitted with an idempotency key, or "" if there is none.
-func (q *Queue) Find(ctx context.Context, f *Fingerprint) (mail.MessageID, error) {
+func (q *Queue) Find(ctx context.Context, f *intake.Fingerprint) (mail.MessageID, error) {
 	return q.owners.Earlier(ctx, f, 0)
 }
 
@@ -75,7 +57,7 @@ type outage struct{ since, last time.Time }
 
 // Home returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
 // be the owner at present. It implements intake.OwnerShards.
-func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
+func (own *ownerShards) Home(f *intake.Fingerprint) (shard uint16, ready bool) {
 	var awaited uint16
 	for _, id := range f.RankOwners(own.q.members.Shards()) {
 		err := own.q.members.Accepting(id)
@@ -84,9 +66,9 @@ func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 			own.clearOutage(id)
 			return cmp.Or(awaited, id), awaited == 0
 		case errors.Is(err, cluster.ErrShardRetiring), errors.Is(err, cluster.ErrNoSuchShard): // skipped permanently
-		case errors.Is(err, cluster.ErrNotLeader) && f.IsIdempotencyKey(): // or it has only one zone
+		case errors.Is(err, group.ErrNotLeader) && f.IsIdempotencyKey(): // or it has only one zone
 			return id, false
-		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):
+		case errors.Is(err, group.ErrNotLeader) && own.shouldWait(id):
 			awaited = cmp.Or(awaited, id) // continue, so that the timeouts of its substitutes run concurrently
 		case f.IsIdempotencyKey():
 			return 0, false // temporarily out of disk space; a retry would not look for the message elsewhere
@@ -98,7 +80,7 @@ func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 // Earlier looks for the fingerprint in its former owner shards and returns the first message found, or "".
 // Shards are numbered in order of creation, and each one owned the fingerprints for which it ranked first at
 // the time. A retiring shard is not an owner but still knows its keys. Earlier implements intake.OwnerShards.
-func (own *ownerShards) Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error) {
+func (own *ownerShards) Earlier(ctx context.Context, f *intake.Fingerprint, owner uint16) (mail.MessageID, error) {
 	shards := own.q.members.Shards()
 	started := time.Now()
 	if owner != 0 && f.IsKnownAbsent(shards, started) {

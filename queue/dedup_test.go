@@ -13,6 +13,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // submitOnce submits a message with deduplication.
@@ -21,7 +22,7 @@ func (w *world) submitOnce(m *member, content string) (mail.MessageID, error) {
 		From:       mail.Address{Local: "from", Domain: "a.example"},
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "to", Domain: "b.example"}}},
 	}
-	fingerprint := queue.NewFingerprint("login ann", &e, "<1@a.example>")
+	fingerprint := intake.NewFingerprint("login ann", &e, "<1@a.example>")
 	u, err := m.queue.BeginDeduplicated(w.t.Context(), fingerprint, nil, func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
 		return "", err
@@ -30,7 +31,7 @@ func (w *world) submitOnce(m *member, content string) (mail.MessageID, error) {
 		u.Abort()
 		return "", err
 	}
-	return u.Commit(queue.Submission{Envelope: e})
+	return u.Commit(intake.Submission{Envelope: e})
 }
 
 // spread makes each node lead one shard, so that two shards still accept mail when a node dies.
@@ -150,7 +151,7 @@ func resubmitAfter451(t *testing.T, early bool) {
 			deaf = w.nodes["n2"]
 		}
 		w.net.PartitionOneWay(leader.name, deaf.name)
-		if id, err := w.submitOnce(deaf, "x"); !errors.Is(err, queue.ErrCommitUnknown) {
+		if id, err := w.submitOnce(deaf, "x"); !errors.Is(err, intake.ErrCommitUnknown) {
 			t.Fatalf("submitOnce() on the partitioned node = %s, %v, want ErrUnsettled", id, err)
 		}
 		var first mail.MessageID

@@ -31,7 +31,7 @@ func (q *Queue) Helpers(shard uint16) (ready []string, missing bool) {
 
 // Follower returns a Leader that only reads this node's replica of a shard that another node leads in term. It
 // returns nil if there is no healthy replica.
-func (q *Queue) Follower(shard uint16, term uint64) *Leader {
+func (q *Queue) Follower(shard uint16, term uint64) *office.Leader {
 	if !q.shards.Here(shard) || !q.node.Healthy() {
 		return nil
 	}

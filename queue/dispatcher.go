@@ -5,31 +5,25 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
-)
-
-// Wait says what a queued recipient waits for, a Locator finds that out, and Waiting is the sum over the queue.
-type (
-	Wait    = query.Wait
-	Locator = query.Locator
-	Waiting = query.Waiting
 )
 
 // Dispatcher is the component that delivers the queue's mail. Its methods are called concurrently.
 type Dispatcher interface {
 	// Locator returns a Locator for one scan.
-	Locator() Locator
+	Locator() query.Locator
 	// IsPlanned reports whether a message that has been due for some time waits only for an operator's suspension,
 	// or for its turn under a rate limit. It does not read the message.
-	IsPlanned(l *Leader, id mail.MessageID, overdue time.Duration) bool
+	IsPlanned(l *office.Leader, id mail.MessageID, overdue time.Duration) bool
 }
 
 // SetDispatcher registers the component that delivers the mail.
 func (q *Queue) SetDispatcher(d Dispatcher) { q.dispatcher.Store(&d) }
 
 // newLocator implements query.Options.Locator.
-func (q *Queue) newLocator() Locator {
+func (q *Queue) newLocator() query.Locator {
 	d := q.dispatcher.Load()
 	if d == nil {
 		return nil
@@ -38,10 +32,10 @@ func (q *Queue) newLocator() Locator {
 }
 
 // Waiting returns the mail that waits for each next hop and each suspension.
-func (q *Queue) Waiting(ctx context.Context) (Waiting, error) { return q.queries.Waiting(ctx) }
+func (q *Queue) Waiting(ctx context.Context) (query.Waiting, error) { return q.queries.Waiting(ctx) }
 
 // longestOverdue returns how long the most overdue message of a shard has been due, apart from planned waits.
-func (q *Queue) longestOverdue(l *Leader, r state.Reader, now time.Time) time.Duration {
+func (q *Queue) longestOverdue(l *office.Leader, r state.Reader, now time.Time) time.Duration {
 	d := q.dispatcher.Load()
 	row, found := q.overdue.find(l.Shard(), dueIndex{
 		read:      func(after state.DueRow, limit int) []state.DueRow { return state.Due(r, after, now, limit) },

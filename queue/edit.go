@@ -5,25 +5,17 @@ import (
 	"fmt"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue/clock"
 	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
-// EditRequest lists the recipients that an operator wants to drop, add or replace. Replacement substitutes one
-// recipient for another.
-type (
-	EditRequest = edit.Request
-	Replacement = edit.Replacement
-)
-
-// ErrRefused means that a requested edit does not apply to the message. The wrapping error gives the reason.
-var ErrRefused = edit.ErrRefused
-
 // CheckEdit returns the message that Edit would change, or the error that it would return.
-func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w EditRequest) (*state.Message, error) {
+func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w edit.Request) (*state.Message, error) {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return nil, err
 	}
@@ -37,7 +29,7 @@ func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w EditRequest)
 // Edit changes the recipients of a message and records the operator and the reason. It returns ErrRefused if
 // the edit does not apply to the message, ErrNotFound if the message is not queued, and ErrUnavailable if the
 // shard does not respond.
-func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w EditRequest, by, reason string) error {
+func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w edit.Request, by, reason string) error {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return err
 	}
@@ -54,7 +46,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w EditRequest, by, 
 		case m == nil && countBefore > 0:
 			return q.confirmFromHistory(ctx, id, tried, start)
 		case m == nil:
-			return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
+			return fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
 		}
 		edited, err := edit.Plan(m, &w, countBefore)
 		if err != nil || edited == nil {
@@ -74,8 +66,8 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w EditRequest, by, 
 		}
 		// The recipients changed (Stale), the message left the queue (Unknown), or there was no definite
 		// verdict: read the message again.
-		if !clock.Pause(ctx, wait) {
-			return markUnknown(fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, id.Shard(), v.Error()), countBefore > 0)
+		if !ctxtime.Sleep(ctx, wait) {
+			return markUnknown(fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, id.Shard(), v.Error()), countBefore > 0)
 		}
 		if err := q.awaitLeader(ctx, id.Shard()); err != nil {
 			return markUnknown(err, countBefore > 0)

@@ -9,9 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
 	"quorumta/mail"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 )
 
 func recipient(local string) mail.Address { return mail.Address{Local: local, Domain: "b.example"} }
@@ -24,16 +28,16 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	var lost sync.Once
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			if _, ok := e.Groups[0].Events[0].(*event.Edited); !ok {
 				return next()
 			}
 			results, err := next()
-			lost.Do(func() { results, err = nil, cluster.ErrUnknownOutcome })
+			lost.Do(func() { results, err = nil, group.ErrUnknownOutcome })
 			return results, err
 		}
 	})
-	w := EditRequest{Add: []mail.Address{recipient("b")}, Replace: []Replacement{{Old: recipient("a"), New: recipient("c")}}}
+	w := edit.Request{Add: []mail.Address{recipient("b")}, Replace: []edit.Replacement{{Old: recipient("a"), New: recipient("c")}}}
 	if err := h.Edit(t.Context(), id, w, "op", "test"); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +52,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
-			if err := h.Edit(t.Context(), id, EditRequest{Add: []mail.Address{recipient(fmt.Sprint(i))}}, "op", ""); err != nil {
+			if err := h.Edit(t.Context(), id, edit.Request{Add: []mail.Address{recipient(fmt.Sprint(i))}}, "op", ""); err != nil {
 				t.Error(err)
 			}
 		})
@@ -57,7 +61,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	if m, _ := o.Message(id); len(m.Recipients) != 3+8 {
 		t.Errorf("got %d recipients after 8 concurrent additions, want 11", len(m.Recipients))
 	}
-	rest := EditRequest{Drop: []mail.Address{recipient("b"), recipient("c")}}
+	rest := edit.Request{Drop: []mail.Address{recipient("b"), recipient("c")}}
 	for i := range 8 {
 		rest.Drop = append(rest.Drop, recipient(fmt.Sprint(i)))
 	}
@@ -68,7 +72,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	if k := h.kinds(id); !slices.Equal(k, want) {
 		t.Errorf("history %v, want %v", k, want)
 	}
-	if err := h.Edit(t.Context(), id, w, "op", ""); !errors.Is(err, ErrNotFound) {
+	if err := h.Edit(t.Context(), id, w, "op", ""); !errors.Is(err, office.ErrNotFound) {
 		t.Errorf("Edit() of a completed message = %v, want ErrNotFound", err)
 	}
 	id = h.submit([]byte("x\r\n"), "a@b.example")
@@ -85,13 +89,13 @@ func TestEditRequiresFinalizedUpgrade(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 2 }})
 	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Edit(t.Context(), id, EditRequest{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, ErrTooNew) {
+	if err := h.Edit(t.Context(), id, edit.Request{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, office.ErrTooNew) {
 		t.Errorf("Edit() = %v, want ErrTooNew", err)
 	}
-	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, ErrTooNew) {
+	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, office.ErrTooNew) {
 		t.Errorf("Reroute() with a reason = %v, want ErrTooNew", err)
 	}
-	if n, err := h.countChanged(t.Context(), Change{Act: ActionReroute, Hosts: []string{"h"}, By: "op"}, Selection{Domain: "b.example"}); err != nil || n != 1 {
+	if n, err := h.countChanged(t.Context(), Change{Act: ActionReroute, Hosts: []string{"h"}, By: "op"}, query.Selection{Domain: "b.example"}); err != nil || n != 1 {
 		t.Errorf("countChanged(reroute) = %d, %v, want 1", n, err)
 	}
 }

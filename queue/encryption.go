@@ -7,7 +7,10 @@ import (
 	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 	"quorumta/queue/content"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -15,7 +18,7 @@ import (
 func (q *Queue) activeKey() (*encryption.Key, error) {
 	key, err := q.o.Keys.Active()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", intake.ErrUnavailable, err)
 	}
 	return key, nil
 }
@@ -56,9 +59,9 @@ func (q *Queue) contentKey(a *event.Accepted) (*encryption.Key, error) {
 	key, err := q.o.Keys.Ring().Key(a.Encryption.Key)
 	switch {
 	case err != nil:
-		return nil, errmark.With(fmt.Errorf("cannot decrypt message %s on node %s: %w", a.ID, q.self.Node, err), ErrRefused)
+		return nil, errmark.With(fmt.Errorf("cannot decrypt message %s on node %s: %w", a.ID, q.self.Node, err), edit.ErrRefused)
 	case a.Concealed():
-		return nil, fmt.Errorf("cannot decrypt message %s: %w", a.ID, ErrDamaged)
+		return nil, fmt.Errorf("cannot decrypt message %s: %w", a.ID, office.ErrDamaged)
 	}
 	return key, nil
 }

@@ -11,10 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
 	"quorumta/internal/system/encryption"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -34,7 +37,7 @@ func (k *changingKeys) use(lines ...string) encryption.KeyID {
 }
 
 // withKeys runs f in virtual time, on a queue that retains content for a minute and does not encrypt yet.
-func withKeys(t *testing.T, f func(t *testing.T, h *testQueue, o *Leader, keys *changingKeys)) {
+func withKeys(t *testing.T, f func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys)) {
 	synctest.Test(t, func(t *testing.T) {
 		keys := new(changingKeys)
 		keys.use()
@@ -52,7 +55,7 @@ var (
 )
 
 // expectContent checks what the leader would deliver for a message that submit has queued.
-func expectContent(t *testing.T, o *Leader, id mail.MessageID, body []byte) {
+func expectContent(t *testing.T, o *office.Leader, id mail.MessageID, body []byte) {
 	t.Helper()
 	r, size, err := o.Content(id)
 	if err != nil {
@@ -72,7 +75,7 @@ func (h *testQueue) expectKeysInUse(want ...state.KeyUse) {
 
 // PROTOCOL 66: no source of content puts plaintext into the log, and every reader gets the plaintext back.
 func TestEncryptedContent(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
 		old := h.submit(smallSecret, "a@b.example")
 		key := keys.use(encryption.Generate())
 		h.faults.set(func() { h.faults.entries = nil })
@@ -80,7 +83,7 @@ func TestEncryptedContent(t *testing.T) {
 		large := h.submit(largeSecret, "a@b.example")
 		s := submission("a@b.example")
 		s.Header, s.Inputs = []mail.HeaderEdit{{Put: "X-Rule: secret\r\n"}}, "h:Subject=secret"
-		s.Journal = &Journal{Envelope: s.Envelope, Frame: func(_, _ mail.MessageID) Frame { return Frame{Before: []byte("secret")} }}
+		s.Journal = &intake.Journal{Envelope: s.Envelope, Frame: func(_, _ mail.MessageID) intake.Frame { return intake.Frame{Before: []byte("secret")} }}
 		edited := h.submitAndBounce(s)
 		resent, err := h.Resend(t.Context(), edited, nil, "op", "")
 		if err == nil {
@@ -116,13 +119,13 @@ func TestEncryptedContent(t *testing.T) {
 
 // An upload starts again if the key changes between its parts, or between its last part and its commit.
 func TestKeyChangeDuringUpload(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
 		var lines []string
 		for _, trigger := range []uint32{0, 0, 3} { // the first change turns encryption on
 			lines = append(lines, encryption.Generate())
 			var key atomic.Uint64
 			h.faults.set(func() {
-				h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+				h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 					for _, g := range e.Groups {
 						if p, ok := g.Events[0].(*event.BodyPart); ok && p.N == trigger && key.Load() == 0 {
 							key.Store(uint64(keys.use(lines...)))
@@ -147,14 +150,14 @@ func TestKeyChangeDuringUpload(t *testing.T) {
 
 // A proposal that is repeated after encryption was turned on must not become a second message.
 func TestKeyChangeBetweenProposals(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
 		var failed atomic.Bool
 		h.faults.set(func() {
-			h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+			h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 				results, err := next()
 				if has(e, event.KindAccepted) && !failed.Swap(true) {
 					keys.use(encryption.Generate())
-					return nil, cluster.ErrUnknownOutcome
+					return nil, group.ErrUnknownOutcome
 				}
 				return results, err
 			}
@@ -167,7 +170,7 @@ func TestKeyChangeBetweenProposals(t *testing.T) {
 }
 
 func TestWrongKeyIsATemporaryFailure(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
 		right := encryption.Generate()
 		active := keys.use(right)
 		id := h.submit(largeSecret, "a@b.example")
@@ -183,11 +186,11 @@ func TestWrongKeyIsATemporaryFailure(t *testing.T) {
 			t.Errorf("ContentPrefix() = %v, want ErrNoKey", err)
 		}
 		for what, err := range map[string]error{"Ready": h.Ready(), "Commit": commitErr} {
-			if !errors.Is(err, ErrUnavailable) {
+			if !errors.Is(err, intake.ErrUnavailable) {
 				t.Errorf("%s() = %v, want ErrUnavailable", what, err)
 			}
 		}
-		if _, _, err := o.Content(id); !errors.Is(err, encryption.ErrNoKey) || errors.Is(err, ErrDamaged) {
+		if _, _, err := o.Content(id); !errors.Is(err, encryption.ErrNoKey) || errors.Is(err, office.ErrDamaged) {
 			t.Errorf("Content() = %v, want ErrNoKey", err)
 		}
 		stale, _ := o.Message(id)
@@ -203,14 +206,14 @@ func TestWrongKeyIsATemporaryFailure(t *testing.T) {
 }
 
 func TestDeduplicationKeyDoesNotConfirmContent(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
 		keys.use(encryption.Generate())
 		s := submission("a@b.example")
-		guess := NewFingerprint("ann", &s.Envelope, "<1@a.example>")
+		guess := intake.NewFingerprint("ann", &s.Envelope, "<1@a.example>")
 		_, _ = guess.Write(smallSecret)
 		var ids [2]mail.MessageID
 		for i := range ids {
-			f := NewFingerprint("ann", &s.Envelope, "<1@a.example>")
+			f := intake.NewFingerprint("ann", &s.Envelope, "<1@a.example>")
 			u, err := h.BeginDeduplicated(t.Context(), f, nil, received)
 			if err == nil {
 				_, _ = io.MultiWriter(u, f).Write(smallSecret)
@@ -228,7 +231,7 @@ func TestDeduplicationKeyDoesNotConfirmContent(t *testing.T) {
 
 // Imported content is authenticated, and is stored under the active key and its new ID.
 func TestImportOfEncryptedMessage(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
 		former, current := encryption.Generate(), encryption.Generate()
 		keys.use(former)
 		formerKey := keys.Ring().Newest()

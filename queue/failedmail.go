@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/queue/clock"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -20,14 +21,14 @@ const (
 )
 
 // discardFailedLoop deletes the failed mail of our own clients when it expires or its space is needed, until ctx ends.
-func (q *Queue) discardFailedLoop(ctx context.Context, l *Leader) {
-	for clock.Pause(ctx, failedSweepInterval) {
+func (q *Queue) discardFailedLoop(ctx context.Context, l *office.Leader) {
+	for ctxtime.Sleep(ctx, failedSweepInterval) {
 		q.discardFailed(ctx, l)
 	}
 }
 
 // discardFailed is one sweep of discardFailedLoop. It commits one batch at a time, so that mail can flow in between.
-func (q *Queue) discardFailed(ctx context.Context, l *Leader) {
+func (q *Queue) discardFailed(ctx context.Context, l *office.Leader) {
 	now := l.Now() // first, so that Trusted detects any jump that affected it
 	var oldest time.Time
 	var timeline state.Timeline

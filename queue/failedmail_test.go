@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/mail"
+	"quorumta/queue/query"
 )
 
 // acceptOwn queues a message from one of our own clients.
@@ -46,13 +47,13 @@ func TestAllFailedMailOfOwnClientsIsRetained(t *testing.T) {
 		h.expect(stranger, "content false, dead [], bounces")
 		h.expect(delivered, "content false, dead [], bounces")
 
-		copies := h.resendAll(FailedRecipients)
+		copies := h.resendAll(query.FailedRecipients)
 		if got := strings.Trim(h.pending(copies), "[]"); got != "partly silent told" {
 			t.Fatalf("resent to %q, want partly, silent and told", got)
 		}
 		h.reject(copies[0], 0)
 		time.Sleep(time.Second)
-		if again := h.resendAll(FailedRecipients); len(again) != 1 {
+		if again := h.resendAll(query.FailedRecipients); len(again) != 1 {
 			t.Errorf("a repetition made %d copies, want one, of the copy that has failed", len(again))
 		}
 
@@ -90,11 +91,11 @@ func TestFailedMailOfSeveralPagesSurvivesARestart(t *testing.T) {
 		h = openFailing(t, disk)
 		defer h.close()
 		listed := 0
-		h.must(h.EachRetained(t.Context(), RetainedQuery{Only: FailedRecipients}, func(page []Retained) error {
+		h.must(h.EachRetained(t.Context(), query.RetainedQuery{Only: query.FailedRecipients}, func(page []query.Retained) error {
 			listed += len(page)
 			return nil
 		}))
-		if copies := len(h.resendAll(FailedRecipients)); listed != messages || copies != messages {
+		if copies := len(h.resendAll(query.FailedRecipients)); listed != messages || copies != messages {
 			t.Errorf("listed %d and resent %d of %d messages", listed, copies, messages)
 		}
 	})

@@ -8,25 +8,29 @@ import (
 	"slices"
 
 	"quorumta/mail"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/office"
+	"quorumta/queue/query"
+	"quorumta/queue/state"
 )
 
 // SubmitTo builds the event groups of a new message as Begin and Commit do, but passes them to store instead of a
 // shard. It needs no quorum. The calls of store do not overlap, and must not retain the content.
-func (q *Queue) SubmitTo(ctx context.Context, store func(event.Group) error, prefix func(mail.MessageID) []byte, content io.Reader, s Submission) error {
+func (q *Queue) SubmitTo(ctx context.Context, store func(event.Group) error, prefix func(mail.MessageID) []byte, content io.Reader, s intake.Submission) error {
 	if shard, err := q.chooseShard(nil); err == nil {
 		return q.intake.SubmitTo(ctx, store, shard, prefix, content, s)
 	}
 	shards := slices.DeleteFunc(slices.Clone(q.members.Shards()), func(shard uint16) bool { return !q.mayImportTo(shard, false) })
 	if len(shards) == 0 {
-		return ErrNoMap
+		return query.ErrNoMap
 	}
 	return q.intake.SubmitTo(ctx, store, shards[rand.N(len(shards))], prefix, content, s)
 }
 
 // FollowerOf is like Follower, but reads from view instead of a replica. view must be safe for concurrent use.
-func (q *Queue) FollowerOf(shard uint16, view office.View) *Leader {
+func (q *Queue) FollowerOf(shard uint16, view office.View) *office.Leader {
 	o := *q.leaderOptions
 	o.View = func(uint16) office.View { return view }
 	return office.NewFollower(q.shards.ctx, &o, shard, 0)
@@ -34,7 +38,7 @@ func (q *Queue) FollowerOf(shard uint16, view office.View) *Leader {
 
 // RestoreNotes puts shared entries that an earlier process knew into effect on this node, each until it is superseded
 // or its shard's leader has been reached.
-func (q *Queue) RestoreNotes(saved []Note) { q.notes.Restore(saved) }
+func (q *Queue) RestoreNotes(saved []state.Note) { q.notes.Restore(saved) }
 
 // HandoverID is like ImportID, but also fails if the shard cannot commit the message now.
 func (q *Queue) HandoverID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
@@ -43,7 +47,7 @@ func (q *Queue) HandoverID(ctx context.Context, original mail.MessageID) (mail.M
 		return "", err
 	}
 	if !q.CanCommit(id.Shard()) {
-		return "", fmt.Errorf("%w: shard %d cannot commit", ErrUnavailable, id.Shard())
+		return "", fmt.Errorf("%w: shard %d cannot commit", intake.ErrUnavailable, id.Shard())
 	}
 	return id, nil
 }
@@ -72,7 +76,7 @@ func (q *Queue) HandOver(ctx context.Context, g event.Group) error {
 	}
 	result, err := q.proposeImport(ctx, g)
 	if err == nil && !result.OK() {
-		err = fmt.Errorf("%w: the queue did not accept %s (result %q)", ErrRefused, g.ID, result)
+		err = fmt.Errorf("%w: the queue did not accept %s (result %q)", edit.ErrRefused, g.ID, result)
 	}
 	return err
 }

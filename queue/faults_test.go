@@ -5,9 +5,11 @@ import (
 	"errors"
 	"sync"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group/fold"
+	"quorumta/cluster/wire"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 )
 
 // faults is a cluster transport that injects failures.
@@ -15,7 +17,7 @@ type faults struct {
 	clusterTransport
 	mu sync.Mutex
 	// propose, if set, intercepts proposals.
-	propose func(shard uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error)
+	propose func(shard uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error)
 	// call, if set, handles RPCs in place of other nodes.
 	call      func(node, method string, request []byte) ([]byte, error)
 	accepting map[uint16]error
@@ -37,7 +39,7 @@ func (f *faults) Accepting(shard uint16) error {
 	return f.clusterTransport.Accepting(shard)
 }
 
-func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]cluster.Result, error) {
+func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]fold.Result, error) {
 	e, err := event.Decode(data)
 	if err != nil {
 		return nil, err
@@ -46,7 +48,7 @@ func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []
 	f.entries = append(f.entries, e)
 	propose := f.propose
 	f.mu.Unlock()
-	next := func() ([]cluster.Result, error) { return f.clusterTransport.Propose(ctx, shard, term, data) }
+	next := func() ([]fold.Result, error) { return f.clusterTransport.Propose(ctx, shard, term, data) }
 	if propose != nil {
 		return propose(shard, e, next)
 	}
@@ -58,7 +60,7 @@ func (f *faults) Call(ctx context.Context, node, method string, request []byte) 
 	call := f.call
 	f.mu.Unlock()
 	if call == nil {
-		return nil, cluster.ErrUnreachable
+		return nil, wire.ErrUnreachable
 	}
 	return call(node, method, request)
 }
@@ -79,7 +81,7 @@ func has(e event.Entry, kind event.Kind) bool {
 func (h *testQueue) kinds(id mail.MessageID) []event.Kind {
 	h.t.Helper()
 	_, records, err := h.Show(h.t.Context(), id)
-	if err != nil && !errors.Is(err, ErrNotFound) {
+	if err != nil && !errors.Is(err, office.ErrNotFound) {
 		h.t.Fatal(err)
 	}
 	var kinds []event.Kind

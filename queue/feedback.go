@@ -8,10 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/mail/feedback"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
@@ -71,8 +72,8 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 				return false, 0, errors.New("internal error: the queue rejected the bounce or complaint as malformed")
 			}
 		}
-		if !clock.Pause(ctx, wait) {
-			return false, 0, fmt.Errorf("%w: shard %d has no reachable leader", ErrUnavailable, id.Shard())
+		if !ctxtime.Sleep(ctx, wait) {
+			return false, 0, fmt.Errorf("%w: shard %d has no reachable leader", intake.ErrUnavailable, id.Shard())
 		}
 	}
 }

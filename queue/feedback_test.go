@@ -8,8 +8,8 @@ import (
 
 	"quorumta/mail"
 	"quorumta/mail/feedback"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // A partitioned node that has not seen a message must not treat a bounce for it as forged.
@@ -33,7 +33,7 @@ func TestLaggingReplicaDoesNotDropBounce(t *testing.T) {
 			t.Fatal(err)
 		}
 		bounce := &feedback.Report{IDs: []mail.MessageID{id}, Recipients: []feedback.Recipient{{Address: mail.Address{Local: "to", Domain: "b.example"}}}}
-		if _, _, err := behind.queue.RecordFeedback(t.Context(), bounce, ""); !errors.Is(err, queue.ErrUnavailable) {
+		if _, _, err := behind.queue.RecordFeedback(t.Context(), bounce, ""); !errors.Is(err, intake.ErrUnavailable) {
 			t.Errorf("RecordFeedback() while partitioned = %v, want ErrUnavailable", err)
 		}
 		w.net.Heal()

@@ -10,25 +10,10 @@ import (
 
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
-
-// Types for bulk reads of the history; see package query.
-type (
-	History           = query.History
-	Span              = query.Span
-	PastState         = query.PastState
-	HistoryCursor     = query.HistoryCursor
-	HistoryUpdate     = query.HistoryUpdate
-	HistoryUpdatePage = query.HistoryUpdatePage
-)
-
-// ErrStopScan can be returned by the callback of Histories to stop early without an error.
-var ErrStopScan = query.ErrStopScan
-
-// FirstID returns the boundary between the IDs generated before t and those generated from t on.
-func FirstID(t time.Time) mail.MessageID { return query.FirstID(t) }
 
 // HistoryBegins returns the start of the retention period. The history of messages that completed earlier may
 // have been deleted.
@@ -36,8 +21,8 @@ func (q *Queue) HistoryBegins() time.Time { return q.clock.Now().Add(-q.HistoryP
 
 // Histories calls f with the history of each message in the span, in ID order. stale lists the shards whose
 // newest records may be missing.
-func (q *Queue) Histories(ctx context.Context, s Span, f func(*History) error) (stale []uint16, err error) {
-	return q.queries.Histories(ctx, s, func(h *History) error {
+func (q *Queue) Histories(ctx context.Context, s query.Span, f func(*query.History) error) (stale []uint16, err error) {
+	return q.queries.Histories(ctx, s, func(h *query.History) error {
 		q.reveal(nil, h.Records)
 		return f(h)
 	})
@@ -45,8 +30,8 @@ func (q *Queue) Histories(ctx context.Context, s Span, f func(*History) error) (
 
 // AvailableHistories is like Histories, but continues without a shard that does not respond. missing describes the
 // shards that failed or may lack the newest records.
-func (q *Queue) AvailableHistories(ctx context.Context, s Span, f func(*History) error) (missing []string, err error) {
-	return q.queries.AvailableHistories(ctx, s, func(h *History) error {
+func (q *Queue) AvailableHistories(ctx context.Context, s query.Span, f func(*query.History) error) (missing []string, err error) {
+	return q.queries.AvailableHistories(ctx, s, func(h *query.History) error {
 		q.reveal(nil, h.Records)
 		return f(h)
 	})
@@ -68,23 +53,25 @@ func (q *Queue) NewestIDs(ctx context.Context, before time.Time, count int) ([]m
 
 // ListAt returns the selected messages that were queued at a past time, in ID order, starting after the
 // cursor.
-func (q *Queue) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) ([]PastState, Page, error) {
+func (q *Queue) ListAt(ctx context.Context, at time.Time, s query.Selection, cursor string, limit int) ([]query.PastState, query.Page, error) {
 	return q.queries.ListAt(ctx, at, s, cursor, limit)
 }
 
 // RecordsAfter returns the history records that follow the per-shard cursors in cursors, and advances the cursors. It
 // stops at end unless that is zero. A shard without a cursor starts at since.
-func (q *Queue) RecordsAfter(ctx context.Context, cursors map[uint16]HistoryCursor, since, end time.Time) (HistoryUpdatePage, error) {
+func (q *Queue) RecordsAfter(ctx context.Context, cursors map[uint16]query.HistoryCursor, since, end time.Time) (query.HistoryUpdatePage, error) {
 	return q.queries.RecordsAfter(ctx, cursors, since, end)
 }
 
 // HasContent reports whether the message's content should still be stored: it is queued, or its content is
 // retained.
-func (q *Queue) HasContent(h *History) bool { return h.Open || !q.RetainedUntil(h.Records).IsZero() }
+func (q *Queue) HasContent(h *query.History) bool {
+	return h.Open || !q.RetainedUntil(h.Records).IsZero()
+}
 
 // Sent returns the message as its client sent it, with the header edits applied. size is the number of bytes
 // that the client sent; anything stored before them is omitted.
-func (q *Queue) Sent(ctx context.Context, h *History, size int64) (io.Reader, error) {
+func (q *Queue) Sent(ctx context.Context, h *query.History, size int64) (io.Reader, error) {
 	a := h.Accepted()
 	var content []byte
 	for n := range max(a.Parts, 1) {
@@ -96,7 +83,7 @@ func (q *Queue) Sent(ctx context.Context, h *History, size int64) (io.Reader, er
 	}
 	receivedLen := int64(len(content)) - size // the length of our Received header
 	if receivedLen < 0 {
-		return nil, errors.Join(ErrDamaged, fmt.Errorf("the content of %s is truncated", a.ID))
+		return nil, errors.Join(office.ErrDamaged, fmt.Errorf("the content of %s is truncated", a.ID))
 	}
 	var edits []mail.HeaderEdit
 	for _, e := range a.Header {

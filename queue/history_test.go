@@ -9,6 +9,7 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/query"
 )
 
 // A client that polls the nodes in turn gets each record once, including from nodes without a replica, within
@@ -16,7 +17,7 @@ import (
 func TestNewsReturnsEachRecordOnce(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4"}, 2, func(t *testing.T, w *world) {
-		since, cursors, got := time.Now(), map[uint16]queue.HistoryCursor{}, map[string]int{}
+		since, cursors, got := time.Now(), map[uint16]query.HistoryCursor{}, map[string]int{}
 		queried := 0
 		poll := func() (more bool) {
 			names := w.running()
@@ -60,7 +61,7 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 		}
 		var listed []mail.MessageID
 		records := 0
-		stale, err := w.nodes["n4"].queue.Histories(t.Context(), queue.Span{}, func(h *queue.History) error {
+		stale, err := w.nodes["n4"].queue.Histories(t.Context(), query.Span{}, func(h *query.History) error {
 			listed, records = append(listed, h.Records[0].ID), records+len(h.Records)
 			for i := range h.Records {
 				if n := got[fmt.Sprint(h.Records[0].ID, i)]; n != 1 {

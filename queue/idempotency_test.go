@@ -10,6 +10,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // A message with an idempotency key is accepted only by the key's owner shard, even while that is full. It
@@ -21,12 +22,12 @@ func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 	const full = 1
 	var keys []string // keys that this shard owns
 	for i := 0; len(keys) < 3; i++ {
-		if key := fmt.Sprint(i); NamedFingerprint("shop", key).RankOwners([]uint16{1, 2})[0] == full {
+		if key := fmt.Sprint(i); intake.NamedFingerprint("shop", key).RankOwners([]uint16{1, 2})[0] == full {
 			keys = append(keys, key)
 		}
 	}
 	send := func(key string) (mail.MessageID, error) {
-		u, err := h.BeginDeduplicated(t.Context(), NamedFingerprint("shop", key), nil, received)
+		u, err := h.BeginDeduplicated(t.Context(), intake.NamedFingerprint("shop", key), nil, received)
 		if err != nil {
 			return "", err
 		}
@@ -38,7 +39,7 @@ func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 	}
 	h.faults.set(func() { h.faults.accepting = map[uint16]error{full: cluster.ErrDiskFull} })
 	for _, key := range keys[:2] {
-		if id, err := send(key); !errors.Is(err, ErrUnavailable) {
+		if id, err := send(key); !errors.Is(err, intake.ErrUnavailable) {
 			t.Errorf("send() with the owner's disks full = %s, %v, want ErrUnavailable", id, err)
 		}
 	}
@@ -67,7 +68,7 @@ func TestIdempotencyKeyExpiresInFormerOwner(t *testing.T) {
 			elapsed.Add(int64(10 * time.Second))
 			h.Time()
 		}
-		u, err := h.BeginDeduplicated(t.Context(), NamedFingerprint("shop", "reminder"), nil, received)
+		u, err := h.BeginDeduplicated(t.Context(), intake.NamedFingerprint("shop", "reminder"), nil, received)
 		if err != nil {
 			t.Fatal(err)
 		}

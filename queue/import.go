@@ -10,7 +10,10 @@ import (
 	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue/batch"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -22,7 +25,7 @@ import (
 func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
 	shards := q.members.Shards()
 	if len(shards) == 0 {
-		return "", ErrNoMap
+		return "", query.ErrNoMap
 	}
 	var free mail.MessageID
 	for round := 0; ; round++ {
@@ -44,7 +47,7 @@ func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.Mes
 			continue
 		}
 		if free == "" {
-			return "", fmt.Errorf("%w: no shard is accepting mail", ErrUnavailable)
+			return "", fmt.Errorf("%w: no shard is accepting mail", intake.ErrUnavailable)
 		}
 		return free, nil
 	}
@@ -76,7 +79,7 @@ func (q *Queue) committedHistory(ctx context.Context, id mail.MessageID) ([]stat
 	}
 	history, stale, err := q.queries.History(ctx, id)
 	if err == nil && stale {
-		err = fmt.Errorf("%w: the leader of shard %d is not responding", ErrUnavailable, id.Shard())
+		err = fmt.Errorf("%w: the leader of shard %d is not responding", intake.ErrUnavailable, id.Shard())
 	}
 	return history, err
 }
@@ -93,7 +96,7 @@ func wasCanceled(history []state.Record) bool {
 func (q *Queue) ImportPart(ctx context.Context, id mail.MessageID, part *event.BodyPart) error {
 	result, err := q.proposeImport(ctx, event.Group{ID: id, Events: []event.Event{part}})
 	if err == nil && !result.OK() {
-		err = fmt.Errorf("%w: the queue did not store the content of %s (result %q)", ErrRefused, id, result)
+		err = fmt.Errorf("%w: the queue did not store the content of %s (result %q)", edit.ErrRefused, id, result)
 	}
 	return err
 }
@@ -105,7 +108,7 @@ func (q *Queue) ImportPart(ctx context.Context, id mail.MessageID, part *event.B
 func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.Event, hold event.Held) error {
 	for _, e := range changes {
 		if !slices.Contains([]event.Kind{event.KindHeld, event.KindReleased, event.KindExpanded, event.KindEdited, event.KindRerouted}, e.Kind()) {
-			return fmt.Errorf("%w: an imported message cannot have the event %q", ErrRefused, e.Kind())
+			return fmt.Errorf("%w: an imported message cannot have the event %q", edit.ErrRefused, e.Kind())
 		}
 	}
 	// A deduplication key could make the shard drop the message, and a journal report is imported separately.
@@ -118,9 +121,9 @@ func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.E
 	case err != nil || result.OK():
 		return err
 	case result == state.Abandoned:
-		return fmt.Errorf("%w: the import of %s was withdrawn, for example because no second zone stored it", ErrUnavailable, a.ID)
+		return fmt.Errorf("%w: the import of %s was withdrawn, for example because no second zone stored it", intake.ErrUnavailable, a.ID)
 	}
-	return fmt.Errorf("%w: the queue did not accept %s (result %q)", ErrRefused, a.ID, result)
+	return fmt.Errorf("%w: the queue did not accept %s (result %q)", edit.ErrRefused, a.ID, result)
 }
 
 // ImportChanges applies Expanded and Edited events to a restored message, to match a newer copy of it. It returns
@@ -128,7 +131,7 @@ func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.E
 func (q *Queue) ImportChanges(ctx context.Context, id mail.MessageID, changes []event.Event) error {
 	result, err := q.proposeImport(ctx, event.Group{ID: id, Events: changes})
 	if err == nil && !result.OK() {
-		err = fmt.Errorf("%w: message %s was changed concurrently (result %q)", ErrRefused, id, result)
+		err = fmt.Errorf("%w: message %s was changed concurrently (result %q)", edit.ErrRefused, id, result)
 	}
 	return err
 }
@@ -140,7 +143,7 @@ func (q *Queue) proposeImport(ctx context.Context, g event.Group) (state.Result,
 	}
 	shard := g.ID.Shard()
 	if err := q.members.Accepting(shard); errors.Is(err, cluster.ErrDiskFull) {
-		return 0, fmt.Errorf("%w: %w", ErrDiskFull, err)
+		return 0, fmt.Errorf("%w: %w", intake.ErrDiskFull, err)
 	}
 	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
 	return result, markUnknown(err, unknown)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
@@ -27,11 +27,11 @@ func (w *world) submitJournaled(m *member, size int, onID func(report mail.Messa
 	to := func(local string) mail.Envelope {
 		return mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: local, Domain: "b.example"}}}}
 	}
-	return u.Commit(queue.Submission{Envelope: to("to"), Journal: &queue.Journal{
+	return u.Commit(intake.Submission{Envelope: to("to"), Journal: &intake.Journal{
 		Envelope: to("archive"),
-		Frame: func(report, message mail.MessageID) queue.Frame {
+		Frame: func(report, message mail.MessageID) intake.Frame {
 			onID(report)
-			return queue.Frame{Before: []byte(message + "["), After: []byte("]")}
+			return intake.Frame{Before: []byte(message + "["), After: []byte("]")}
 		},
 	}})
 }

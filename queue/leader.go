@@ -10,26 +10,6 @@ import (
 	"quorumta/queue/office"
 )
 
-// Leader is the shard's active leader: this node's leadership of one shard in one term, which permits it to
-// claim and deliver the shard's mail.
-type Leader = office.Leader
-
-// Claim is the exclusive right to make one delivery attempt.
-type Claim = office.Claim
-
-// PendingClaim is a claim that has been proposed and may not be committed yet.
-type PendingClaim = office.PendingClaim
-
-// Suspicion is how strongly a message is suspected of crashing the processes that deliver it.
-type Suspicion = office.Suspicion
-
-// The degrees of suspicion; see package office.
-const (
-	NotSuspect = office.NotSuspect
-	Suspect    = office.Suspect
-	LastChance = office.LastChance
-)
-
 // newLeaderOptions returns the options that all of this node's active leaders share.
 func (q *Queue) newLeaderOptions() *office.Options {
 	guard := &poisonGuard{q: q}

@@ -11,13 +11,16 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
+	"quorumta/cluster/wire"
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/attempt"
 	"quorumta/queue/event"
 	"quorumta/queue/office"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // eventually waits until the condition holds.
@@ -27,7 +30,7 @@ func eventually(t *testing.T, desc string, condition func() bool) {
 }
 
 // phase returns the state of recipient n of a queued message.
-func phase(t *testing.T, o *Leader, id mail.MessageID, n int) state.Recipient {
+func phase(t *testing.T, o *office.Leader, id mail.MessageID, n int) roster.Recipient {
 	t.Helper()
 	m, ok := o.Message(id)
 	if !ok {
@@ -48,7 +51,7 @@ func TestClaimsOfManyGoroutinesShareEntries(t *testing.T) {
 	gate, first := make(chan struct{}), make(chan struct{}, count)
 	h.faults.set(func() {
 		h.faults.entries = nil
-		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			first <- struct{}{}
 			<-gate
 			return next()
@@ -108,10 +111,10 @@ func TestFormerLeaderCannotClaimOrSend(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.shards.stopLeading(1)
-	if err := o.MaySend(c); !errors.Is(err, ErrLeadershipLost) {
+	if err := o.MaySend(c); !errors.Is(err, office.ErrLeadershipLost) {
 		t.Errorf("MaySend() = %v, want ErrLeadershipLost", err)
 	}
-	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, ErrLeadershipLost) {
+	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, office.ErrLeadershipLost) {
 		t.Errorf("Claim() = %v, want ErrLeadershipLost", err)
 	}
 	if k := h.attempts.Query(c.Key()); k != attempt.Unsent {
@@ -127,25 +130,25 @@ func TestFencingCheckRejectsStaleClaims(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, stale := range []Claim{
+	for _, stale := range []office.Claim{
 		{ID: id, Number: 2, Recipients: []uint32{0}},
 		{ID: id, Number: 1, Recipients: []uint32{9}},
 		{ID: id, Number: 1},
 		{ID: "06h0gs1jkg01jze30d67", Number: 1, Recipients: []uint32{0}},
 	} {
-		if err := o.MaySend(stale); !errors.Is(err, ErrStale) {
+		if err := o.MaySend(stale); !errors.Is(err, office.ErrStale) {
 			t.Errorf("MaySend(%+v) = %v, want ErrStale", stale, err)
 		}
 	}
 	// This query tells a new leader that nothing was sent, which revokes the attempt.
 	h.attempts.Query(c.Key())
-	if err := o.MaySend(c); !errors.Is(err, ErrStale) {
+	if err := o.MaySend(c); !errors.Is(err, office.ErrStale) {
 		t.Errorf("MaySend() of a revoked attempt = %v, want ErrStale", err)
 	}
 	if err := h.Operate(t.Context(), ActionRemove, id, "op", "test"); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.MaySend(c); !errors.Is(err, ErrStale) {
+	if err := o.MaySend(c); !errors.Is(err, office.ErrStale) {
 		t.Errorf("MaySend() of a removed message = %v, want ErrStale", err)
 	}
 }
@@ -157,7 +160,7 @@ func TestCanceledClaimIsReturned(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	gone := make(chan struct{})
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			if has(e, event.KindClaimed) {
 				cancel()
 				<-gone
@@ -176,7 +179,7 @@ func TestCanceledClaimIsReturned(t *testing.T) {
 }
 
 // claimFor commits a claim on behalf of the process p.
-func (h *testQueue) claimFor(o *Leader, p event.Process, id mail.MessageID) {
+func (h *testQueue) claimFor(o *office.Leader, p event.Process, id mail.MessageID) {
 	h.t.Helper()
 	claimed := &event.Claimed{Number: 1, Recipients: []uint32{0}, By: p}
 	if v := h.shards.Propose(h.t.Context(), 1, event.Group{ID: id, Events: []event.Event{claimed}}); !v.Result.OK() {
@@ -185,7 +188,7 @@ func (h *testQueue) claimFor(o *Leader, p event.Process, id mail.MessageID) {
 }
 
 // settler returns an active leader like o that runs no background tasks.
-func (h *testQueue) settler(o *Leader) *Leader {
+func (h *testQueue) settler(o *office.Leader) *office.Leader {
 	s := office.New(h.Queue.leaderOptions, o.Shard(), o.Term())
 	h.t.Cleanup(s.End)
 	return s
@@ -198,7 +201,7 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 	resp := func(boot uint64, k ...attempt.Status) func(string, string, []byte) ([]byte, error) {
 		return func(node, method string, request []byte) ([]byte, error) {
 			if node != "n2" || method != attempt.Method {
-				return nil, cluster.ErrUnreachable
+				return nil, wire.ErrUnreachable
 			}
 			return json.Marshal(attempt.Response{Boot: boot, Known: k})
 		}
@@ -226,7 +229,7 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 			s := h.settler(o)
 			eventually(t, "settled", func() bool {
 				s.ResolveOrphanedClaims(t.Context())
-				return phase(t, o, id, 0).Phase == state.Pending
+				return phase(t, o, id, 0).Phase == roster.Pending
 			})
 			if elapsed := time.Since(start); elapsed < c.timeout {
 				t.Errorf("the claim was settled after %v, want at least %v", elapsed, c.timeout)
@@ -255,7 +258,7 @@ func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 	if wait := h.settler(o).ResolveOrphanedClaims(t.Context()); wait != time.Second {
 		t.Errorf("ResolveOrphanedClaims() = %v, want 1s", wait)
 	}
-	if phase(t, o, id, 0).Phase != state.InFlight {
+	if phase(t, o, id, 0).Phase != roster.InFlight {
 		t.Error("the recipient is no longer in flight")
 	}
 	// The process reports the outcome itself, through the current leader.
@@ -283,8 +286,8 @@ func TestFailedSettlementIsRetriedPromptly(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.claimFor(o, h.self, id)
 	h.faults.set(func() {
-		h.faults.propose = func(uint16, event.Entry, func() ([]cluster.Result, error)) ([]cluster.Result, error) {
-			return nil, cluster.ErrNotLeader
+		h.faults.propose = func(uint16, event.Entry, func() ([]fold.Result, error)) ([]fold.Result, error) {
+			return nil, group.ErrNotLeader
 		}
 	})
 	if wait := h.settler(o).ResolveOrphanedClaims(t.Context()); wait > 100*time.Millisecond {
@@ -294,7 +297,7 @@ func TestFailedSettlementIsRetriedPromptly(t *testing.T) {
 
 func TestAttemptStatesAreReportedToNewLeader(t *testing.T) {
 	h := open(t, 1, Options{})
-	sent, unsent := Claim{ID: "a", Number: 1}, Claim{ID: "a", Number: 2}
+	sent, unsent := office.Claim{ID: "a", Number: 1}, office.Claim{ID: "a", Number: 2}
 	h.attempts.Begin(sent.Key(), []uint32{0})
 	h.attempts.Begin(unsent.Key(), []uint32{1})
 	h.attempts.Send(sent.Key())
@@ -333,7 +336,7 @@ func TestDamagedContentIsHeld(t *testing.T) {
 				t.Errorf("Content() returned damaged data: %q", b)
 			}
 		}
-		if !errors.Is(err, ErrDamaged) {
+		if !errors.Is(err, office.ErrDamaged) {
 			t.Errorf("Content() with %d parts = %v, want ErrDamaged", parts, err)
 		}
 		eventually(t, "held", func() bool { m, ok := o.Message(id); return ok && m.Held })
@@ -343,7 +346,7 @@ func TestDamagedContentIsHeld(t *testing.T) {
 func TestContentOfUnknownMessageIsNotFound(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.awaitLeader()
-	if _, _, err := o.Content(h.newMessageID(1)); !errors.Is(err, ErrNotFound) {
+	if _, _, err := o.Content(h.newMessageID(1)); !errors.Is(err, office.ErrNotFound) {
 		t.Errorf("Content() = %v, want ErrNotFound", err)
 	}
 }
@@ -356,10 +359,10 @@ func TestResolveRetriesUntilCommitted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	errs := []error{cluster.ErrNotLeader, cluster.ErrUnknownOutcome, cluster.ErrStopped}
+	errs := []error{group.ErrNotLeader, group.ErrUnknownOutcome, group.ErrStopped}
 	var tries atomic.Int32
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			if n := int(tries.Add(1)); n <= len(errs) {
 				return nil, errs[n-1]
 			}
@@ -390,8 +393,8 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.faults.set(func() {
-		h.faults.propose = func(uint16, event.Entry, func() ([]cluster.Result, error)) ([]cluster.Result, error) {
-			return nil, cluster.ErrNotLeader
+		h.faults.propose = func(uint16, event.Entry, func() ([]fold.Result, error)) ([]fold.Result, error) {
+			return nil, group.ErrNotLeader
 		}
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -426,7 +429,7 @@ func TestUntrustedClockPreventsExpiry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.Warned != 0 || h.total() != 1 {
+	if r := phase(t, o, id, 0); r.Phase != roster.Pending || r.Warned != 0 || h.total() != 1 {
 		t.Errorf("recipient = %+v, want pending, not warned, and no DSN", r)
 	}
 	if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Warned{Recipients: []uint32{0}, Step: 1}}}); err != nil {
@@ -443,7 +446,7 @@ func TestUntrustedClockPostponesFailuresWithTheirDSN(t *testing.T) {
 	o := h.awaitLeader()
 	eventually(t, "the clock is compared for the first time", h.clock.Guard.Compared)
 	h.clock.Guard.Compare([]time.Duration{time.Hour, time.Hour}, 3)
-	for reported, want := range map[bool]state.Phase{true: state.Pending, false: state.Failed} {
+	for reported, want := range map[bool]roster.Phase{true: roster.Pending, false: roster.Failed} {
 		id := h.submit([]byte("x\r\n"), "a@b.example", "b@b.example")
 		c, err := o.Claim(t.Context(), id, []uint32{0, 1})
 		if err != nil {
@@ -462,7 +465,7 @@ func TestUntrustedClockPostponesFailuresWithTheirDSN(t *testing.T) {
 		if r := phase(t, o, id, 0); r.Phase != want {
 			t.Errorf("with DSN %t: the failed recipient is %v, want %v", reported, r.Phase, want)
 		}
-		if r := phase(t, o, id, 1); r.Phase != state.Pending {
+		if r := phase(t, o, id, 1); r.Phase != roster.Pending {
 			t.Errorf("with DSN %t: the expired recipient is %v, want pending", reported, r.Phase)
 		}
 	}

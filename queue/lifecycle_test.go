@@ -16,6 +16,9 @@ import (
 	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -24,7 +27,7 @@ type testQueue struct {
 	*Queue
 	faults  *faults
 	t       *testing.T
-	leaders chan *Leader
+	leaders chan *office.Leader
 	close   func()
 }
 
@@ -55,13 +58,13 @@ func openWith(t *testing.T, c cluster.Options, o Options) *testQueue {
 	}
 	o.SpoolDir = t.TempDir()
 	w := &faults{clusterTransport: node}
-	h := &testQueue{Queue: newQueue(node, w, o), faults: w, t: t, leaders: make(chan *Leader, 16)}
+	h := &testQueue{Queue: newQueue(node, w, o), faults: w, t: t, leaders: make(chan *office.Leader, 16)}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 3)
 	go func() { done <- node.Run(ctx) }()
 	go func() { done <- h.Run(ctx) }()
 	go func() {
-		done <- h.RunLeaders(ctx, func(ctx context.Context, o *Leader) {
+		done <- h.RunLeaders(ctx, func(ctx context.Context, o *office.Leader) {
 			h.leaders <- o
 			<-ctx.Done()
 		})
@@ -82,7 +85,7 @@ func openWith(t *testing.T, c cluster.Options, o Options) *testQueue {
 }
 
 // awaitLeader returns the next active leader that the queue starts.
-func (h *testQueue) awaitLeader() *Leader {
+func (h *testQueue) awaitLeader() *office.Leader {
 	h.t.Helper()
 	select {
 	case o := <-h.leaders:
@@ -101,8 +104,8 @@ func address(s string) mail.Address {
 	return a
 }
 
-func submission(to ...string) Submission {
-	s := Submission{Envelope: mail.Envelope{From: address("from@a.example")}, Client: event.Client{IP: "192.0.2.1"}}
+func submission(to ...string) intake.Submission {
+	s := intake.Submission{Envelope: mail.Envelope{From: address("from@a.example")}, Client: event.Client{IP: "192.0.2.1"}}
 	for _, r := range to {
 		s.Envelope.Recipients = append(s.Envelope.Recipients, mail.Recipient{Address: address(r)})
 	}
@@ -131,7 +134,7 @@ func (h *testQueue) submit(body []byte, to ...string) mail.MessageID {
 }
 
 // waitDue waits for due rows.
-func waitDue(t *testing.T, o *Leader, n int) []state.DueRow {
+func waitDue(t *testing.T, o *office.Leader, n int) []state.DueRow {
 	t.Helper()
 	late := time.After(time.Minute)
 	for {
@@ -163,7 +166,7 @@ func TestMessageLifecycle(t *testing.T) {
 	if rows := o.Due(state.DueRow{}, time.Now().Add(time.Hour), 10); len(rows) != 0 {
 		t.Errorf("Due() = %v after the claim, want none", rows)
 	}
-	if _, err := o.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, ErrStale) {
+	if _, err := o.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, office.ErrStale) {
 		t.Errorf("a second claim: %v, want ErrStale", err)
 	}
 	content, size, err := o.Content(id)
@@ -188,7 +191,7 @@ func TestMessageLifecycle(t *testing.T) {
 		t.Errorf("%d attempts are left in the table, want 0", n)
 	}
 	totals, err := h.Count(t.Context())
-	if want := (Totals{Total: 1, Deferred: 1, Shards: map[uint16]uint64{1: 1}}); err != nil || !reflect.DeepEqual(totals, want) {
+	if want := (query.Totals{Total: 1, Deferred: 1, Shards: map[uint16]uint64{1: 1}}); err != nil || !reflect.DeepEqual(totals, want) {
 		t.Errorf("totals %+v, %v; want %+v", totals, err, want)
 	}
 	if err := h.Operate(t.Context(), ActionRetry, id, "op", ""); err != nil {

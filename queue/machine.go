@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group/fold"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
 	"quorumta/queue/skip"
@@ -33,7 +33,7 @@ type shard struct {
 }
 
 // Apply applies a committed log entry to the state and notifies subscribers. It implements cluster.Machine.
-func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) []cluster.Result {
+func (s *shard) Apply(view fold.View, batch fold.Batch, e fold.Entry) []fold.Result {
 	entry, err := event.Decode(e.Data)
 	if err != nil {
 		panic(fmt.Sprintf("queue: entry %d of shard %d cannot be decoded: %v; "+
@@ -59,10 +59,10 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 }
 
 // clusterResults converts state results to the type that package cluster expects.
-func clusterResults(results []state.Result) []cluster.Result {
-	out := make([]cluster.Result, len(results))
+func clusterResults(results []state.Result) []fold.Result {
+	out := make([]fold.Result, len(results))
 	for i, r := range results {
-		out[i] = cluster.Result(r)
+		out[i] = fold.Result(r)
 	}
 	return out
 }
@@ -134,7 +134,7 @@ func (s *shard) Publish() {}
 // Skipped is called instead of Apply for an entry that operators have chosen to skip because applying it
 // panics. It holds the messages that the entry names and rejects its groups. It accepts arbitrary bytes
 // (PROTOCOL 22).
-func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry) []cluster.Result {
+func (s *shard) Skipped(view fold.View, batch fold.Batch, e fold.Entry) []fold.Result {
 	s.recent.Clear()
 	held, results := skip.Entry(view, batch, s.id, e.Index, e.Term, e.Data)
 	for _, g := range held {
@@ -162,7 +162,7 @@ func (s *shard) Restored() {
 
 // Empty reports whether the shard has no messages, uploads or history left. It is called while the shard is
 // being retired.
-func (s *shard) Empty(view cluster.View) bool { return state.Empty(view) }
+func (s *shard) Empty(view fold.View) bool { return state.Empty(view) }
 
 // Checksum returns the checksum of the shard's shared key-value entries. It implements cluster.Machine.
 func (s *shard) Checksum() uint64 { return s.q.notes.Checksum(s.id) }

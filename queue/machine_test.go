@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group/fold"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
@@ -59,8 +59,8 @@ func TestClosingStateMachineEndsFeed(t *testing.T) {
 	h := open(t, 1, Options{})
 	s := h.shards.host(7)
 	follower := h.shards.Follow(7)
-	var view, batch = cluster.View(&memory.Rows{}), cluster.Batch(&memory.Rows{})
-	if !s.Empty(view) || len(s.Skipped(view, batch, cluster.Entry{Index: 1, Term: 1, Data: []byte("?")})) != 0 {
+	var view, batch = fold.View(&memory.Rows{}), fold.Batch(&memory.Rows{})
+	if !s.Empty(view) || len(s.Skipped(view, batch, fold.Entry{Index: 1, Term: 1, Data: []byte("?")})) != 0 {
 		t.Error("a new shard is not empty")
 	}
 	s.Close()
@@ -106,7 +106,7 @@ func TestSuspendHoldsAllRestoredMail(t *testing.T) {
 //
 // Call it before the shard's Raft group is first opened, with the index and term of the last entry in the
 // state. Every restored replica must get the same arguments.
-func Suspend(view cluster.View, batch cluster.Batch, index, term uint64, at, backup time.Time, by string) error {
+func Suspend(view fold.View, batch fold.Batch, index, term uint64, at, backup time.Time, by string) error {
 	e := event.Entry{Term: term, Groups: []event.Group{{
 		At:     at.UTC().Truncate(time.Millisecond),
 		Events: []event.Event{&event.Suspended{By: by, Backup: backup.UTC().Truncate(time.Millisecond)}},

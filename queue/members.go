@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group/fold"
+	"quorumta/cluster/survey"
 )
 
 // clusterTransport is the part of *cluster.Node that the queue uses to reach Raft logs and other nodes. Tests
@@ -12,7 +14,7 @@ import (
 type clusterTransport interface {
 	Accepting(shard uint16) error
 	Leader(shard uint16) string
-	Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]cluster.Result, error)
+	Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]fold.Result, error)
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
 }
 
@@ -43,7 +45,7 @@ func (m *members) Others() []string {
 // Alive reports whether the member has responded recently. It implements call.Members.
 func (m *members) Alive(name string) bool {
 	return !m.node.Suspects(name) &&
-		slices.ContainsFunc(m.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name && n.Alive })
+		slices.ContainsFunc(m.node.Nodes(), func(n survey.Node) bool { return n.Name == name && n.Alive })
 }
 
 // Holders returns the other members that may have a shard's data. It implements call.Members.

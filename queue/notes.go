@@ -9,16 +9,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// Note is a shared key-value entry: it is replicated to all nodes and can have an expiry time.
-type Note = notes.Note
-
-// Reasons why a note was not committed; see package notes.
-var (
-	ErrNoteLocalOnly = notes.ErrLocalOnly
-	ErrNoteStoreFull = notes.ErrFull
-	ErrNoteTooLong   = notes.ErrTooLong
-)
-
 // newNotes creates the shared key-value store.
 func (q *Queue) newNotes() *notes.Store {
 	return notes.New(notes.Options{
@@ -34,14 +24,14 @@ func (q *Queue) newNotes() *notes.Store {
 }
 
 // Note stores a shared key-value entry, replacing any other with the same key. It expires at until, or never
-// if that is zero. Note waits up to ten seconds for the commit. After ErrNoteLocalOnly or ErrTooNew the entry is in
+// if that is zero. Note waits up to ten seconds for the commit. After notes.ErrLocalOnly or ErrTooNew the entry is in
 // effect on this node only, which keeps trying to commit it. After any other error it has no effect.
 func (q *Queue) Note(ctx context.Context, key, value string, until time.Time) error {
-	return q.notes.Put(ctx, Note{Key: key, Value: value, Until: until})
+	return q.notes.Put(ctx, state.Note{Key: key, Value: value, Until: until})
 }
 
 // NoteBy is Note for an operator's action: the entry carries By and Why, and is recorded in the history.
-func (q *Queue) NoteBy(ctx context.Context, n Note) error { return q.notes.Put(ctx, n) }
+func (q *Queue) NoteBy(ctx context.Context, n state.Note) error { return q.notes.Put(ctx, n) }
 
 // Unnote deletes a shared key-value entry. It waits and fails as Note does. If by is set, the deletion is
 // recorded in the history.
@@ -50,7 +40,7 @@ func (q *Queue) Unnote(ctx context.Context, key, by, reason string) error {
 }
 
 // Notes returns the shared entries with a key prefix from this node's cache, sorted by key.
-func (q *Queue) Notes(prefix string) []Note { return q.notes.List(prefix) }
+func (q *Queue) Notes(prefix string) []state.Note { return q.notes.List(prefix) }
 
 // EachNote calls f for each shared entry that Notes would return.
 func (q *Queue) EachNote(prefix string, f func(key, value string, until time.Time)) {
@@ -69,7 +59,7 @@ func (q *Queue) NoteBudgetsApply() bool { return q.o.Level() >= event.Applicatio
 func (q *Queue) NoteCapacity() int { return len(q.members.Shards()) * state.MaxNotes }
 
 // LookupNote returns the shared entry with the key from this node's cache.
-func (q *Queue) LookupNote(key string) (Note, bool) { return q.notes.Get(key) }
+func (q *Queue) LookupNote(key string) (state.Note, bool) { return q.notes.Get(key) }
 
 // NotesChanged returns a channel that is closed at the next change to the shared entries. Expiry does not
 // count as a change.

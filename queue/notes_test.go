@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/queue"
+	"quorumta/queue/notes"
 	"quorumta/queue/state"
 )
 
@@ -26,7 +26,7 @@ func TestSharedEntriesSurviveFailover(t *testing.T) {
 		keys := []string{"a", "b", "c", "d", "e", "f"} // spread over all three shards
 		for i, key := range keys {
 			err := w.nodes[w.names[i%3]].queue.NoteBy(t.Context(),
-				queue.Note{Key: key, Value: "v" + key, Until: time.Now().Add(10 * time.Second), By: "op", Why: "test"})
+				state.Note{Key: key, Value: "v" + key, Until: time.Now().Add(10 * time.Second), By: "op", Why: "test"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,10 +108,10 @@ func TestSharedEntryWaitsForOwnerShard(t *testing.T) {
 		w.net.Partition("n1", "n3")
 		time.Sleep(5 * time.Second) // virtual time: let the others take over
 		m := w.nodes["n1"]
-		if err := m.queue.Note(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, queue.ErrNoteLocalOnly) {
+		if err := m.queue.Note(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, notes.ErrLocalOnly) {
 			t.Errorf("Note() while partitioned = %v, want ErrNoteHere", err)
 		}
-		if err := m.queue.Unnote(t.Context(), "old", "op", ""); !errors.Is(err, queue.ErrNoteLocalOnly) {
+		if err := m.queue.Unnote(t.Context(), "old", "op", ""); !errors.Is(err, notes.ErrLocalOnly) {
 			t.Errorf("Unnote() while partitioned = %v, want ErrNoteHere", err)
 		}
 		if got := noteKeys(m); !slices.Equal(got, []string{"new"}) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
@@ -48,7 +48,7 @@ func TestSuccessorReportsRecordsOfDeadLeader(t *testing.T) {
 				w.net.PartitionOneWay(name, dead.name) // they receive the entry but cannot acknowledge it
 			}
 		}
-		if _, err := w.trySubmit(dead, 10); !errors.Is(err, queue.ErrCommitUnknown) {
+		if _, err := w.trySubmit(dead, 10); !errors.Is(err, intake.ErrCommitUnknown) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
 		w.kill(dead.name)

@@ -6,50 +6,33 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
 )
 
-// Selection is a filter on queued messages. Zero fields match everything.
-type Selection = query.Selection
-
-// Page is one page of a message list.
-type Page = query.Page
-
-// Totals holds the message counts of all shards.
-type Totals = query.Totals
-
-// State returns the state of a queued message at now: "held", "in_flight" (an attempt is in progress), "due"
-// or "deferred".
-func State(m *state.Message, now time.Time) string { return query.State(m, now) }
-
 // List returns a page of the selected messages, in ID order, starting after the cursor.
-func (q *Queue) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
+func (q *Queue) List(ctx context.Context, s query.Selection, cursor string, limit int) (query.Page, error) {
 	return q.queries.List(ctx, s, cursor, limit)
 }
 
 // Count counts the queued messages of all shards.
-func (q *Queue) Count(ctx context.Context) (Totals, error) { return q.queries.Count(ctx) }
-
-// SelectionCounts holds the counts of the selected messages.
-type SelectionCounts = query.SelectionCounts
-
-// AgeGroup is the age histogram of the queued recipients for one domain, host or sender.
-type AgeGroup = query.Group
+func (q *Queue) Count(ctx context.Context) (query.Totals, error) { return q.queries.Count(ctx) }
 
 // AgeBounds returns the upper bounds of the age histogram's buckets.
 func AgeBounds() []time.Duration { return query.AgeBounds[:] }
 
 // CountSelected counts the selected messages of all shards. Unless by is "", it also counts their queued
 // recipients by age and by "domain", "host" (the last one tried), "sender" or "application".
-func (q *Queue) CountSelected(ctx context.Context, s Selection, by string) (SelectionCounts, error) {
+func (q *Queue) CountSelected(ctx context.Context, s query.Selection, by string) (query.SelectionCounts, error) {
 	return q.queries.CountSelected(ctx, s, by)
 }
 
@@ -61,7 +44,7 @@ func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []
 	}
 	m, history, err := q.queries.Show(ctx, id)
 	if err == nil && m == nil && len(history) == 0 {
-		err = fmt.Errorf("%w: %s", ErrNotFound, id)
+		err = fmt.Errorf("%w: %s", office.ErrNotFound, id)
 	}
 	q.reveal(m, history)
 	return m, history, err
@@ -70,7 +53,7 @@ func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []
 // checkShardExists returns ErrNotFound if the ID belongs to a shard that the cluster does not have.
 func (q *Queue) checkShardExists(id mail.MessageID) error {
 	if !slices.Contains(q.members.Shards(), id.Shard()) {
-		return fmt.Errorf("%w: %s: the cluster has no shard %d", ErrNotFound, id, id.Shard())
+		return fmt.Errorf("%w: %s: the cluster has no shard %d", office.ErrNotFound, id, id.Shard())
 	}
 	return nil
 }
@@ -83,12 +66,9 @@ func (q *Queue) Events(ctx context.Context, id mail.MessageID, follow bool, f fu
 	return q.queries.Events(ctx, id, follow, f)
 }
 
-// Search is a page of search results, newest first.
-type Search = query.Search
-
 // Search returns queued and completed messages that match the query, starting below the cursor ("" for the
 // newest). It returns within a few seconds; the result's cursor continues the search.
-func (q *Queue) Search(ctx context.Context, terms words.Query, cursor string, limit int) (Search, error) {
+func (q *Queue) Search(ctx context.Context, terms words.Query, cursor string, limit int) (query.Search, error) {
 	return q.queries.Search(ctx, terms, cursor, limit)
 }
 
@@ -98,23 +78,14 @@ func (q *Queue) Follow(ctx context.Context, f func(state.Record) bool) error {
 	return q.queries.Follow(ctx, f)
 }
 
-// Backlog summarizes the queued mail for one recipient domain.
-type Backlog = query.Backlog
-
 // Backlog returns the domains with queued mail, largest backlog first, and the time of the measurement.
 // missing describes the sources that did not respond.
-func (q *Queue) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time, missing []string, err error) {
+func (q *Queue) Backlog(ctx context.Context) (domains []query.Backlog, asOf time.Time, missing []string, err error) {
 	return q.queries.Backlog(ctx)
 }
 
-// Outcomes is a request for delivery statistics, and AttemptStats is the response.
-type (
-	Outcomes     = query.Outcomes
-	AttemptStats = query.AttemptStats
-)
-
 // Outcomes counts the outcomes of delivery attempts, by hour and by domain.
-func (q *Queue) Outcomes(ctx context.Context, req Outcomes) (AttemptStats, error) {
+func (q *Queue) Outcomes(ctx context.Context, req query.Outcomes) (query.AttemptStats, error) {
 	return q.queries.Outcomes(ctx, req)
 }
 
@@ -145,7 +116,7 @@ const (
 
 // Operate performs an operation on a message and records the operator and the reason. An operation that
 // changes nothing, such as holding a held message, succeeds. Operate returns ErrNotFound if the message is not
-// queued, and ErrUnavailable if the shard does not respond. The error also matches cluster.ErrUnknownOutcome
+// queued, and ErrUnavailable if the shard does not respond. The error also matches group.ErrUnknownOutcome
 // if the operation was proposed and may still take effect.
 func (q *Queue) Operate(ctx context.Context, action Action, id mail.MessageID, by, reason string) error {
 	events, err := Change{Act: action, By: by, Reason: reason}.events()
@@ -159,7 +130,7 @@ func (q *Queue) Operate(ctx context.Context, action Action, id mail.MessageID, b
 }
 
 // OperateAll performs an operation on all selected messages and returns how many it changed.
-func (q *Queue) OperateAll(ctx context.Context, action Action, s Selection, by, reason string) (int, error) {
+func (q *Queue) OperateAll(ctx context.Context, action Action, s query.Selection, by, reason string) (int, error) {
 	return q.countChanged(ctx, Change{Act: action, By: by, Reason: reason}, s)
 }
 
@@ -173,7 +144,7 @@ func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, 
 }
 
 // countChanged is ChangeAll for callers that need only the number of changed messages.
-func (q *Queue) countChanged(ctx context.Context, c Change, s Selection) (n int, err error) {
+func (q *Queue) countChanged(ctx context.Context, c Change, s query.Selection) (n int, err error) {
 	err = q.ChangeAll(ctx, c, s, func(e Effect) {
 		if e.Skipped == "" && !e.Unknown {
 			n++
@@ -207,18 +178,18 @@ func (q *Queue) commitChange(ctx context.Context, g event.Group, tried bool) (ch
 		err := q.confirmFromHistory(ctx, g.ID, g.Events[0], start)
 		return err == nil, err
 	case result == state.Unknown:
-		return false, fmt.Errorf("%w in the queue: %s", ErrNotFound, g.ID)
+		return false, fmt.Errorf("%w in the queue: %s", office.ErrNotFound, g.ID)
 	}
 	return false, fmt.Errorf("the queue did not apply the change to message %s (result %q); check the message with quorumta queue show, then try again", g.ID, result)
 }
 
-// markUnknown makes an error match cluster.ErrUnknownOutcome if a proposal may have been committed, or may
+// markUnknown makes an error match group.ErrUnknownOutcome if a proposal may have been committed, or may
 // still be.
 func markUnknown(err error, unknown bool) error {
 	if err == nil || !unknown {
 		return err
 	}
-	return errmark.With(err, cluster.ErrUnknownOutcome)
+	return errmark.With(err, group.ErrUnknownOutcome)
 }
 
 // proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout
@@ -232,8 +203,8 @@ func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose 
 			return v.Result, unknown, nil
 		}
 		unknown = unknown || !v.NotProposed()
-		if !clock.Pause(ctx, wait) {
-			return 0, unknown, fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, shard, v.Error())
+		if !ctxtime.Sleep(ctx, wait) {
+			return 0, unknown, fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, shard, v.Error())
 		}
 		if err := q.awaitLeader(ctx, shard); err != nil {
 			return 0, unknown, err
@@ -247,7 +218,7 @@ func (q *Queue) awaitLeader(ctx context.Context, shard uint16) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	for q.members.Leader(shard) == "" {
-		if !clock.Pause(ctx, 20*time.Millisecond) {
+		if !ctxtime.Sleep(ctx, 20*time.Millisecond) {
 			return noLeader(shard)
 		}
 	}

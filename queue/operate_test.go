@@ -10,9 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
 	"quorumta/mail"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -33,13 +38,13 @@ func TestOperatorActionsAreRecorded(t *testing.T) {
 	if k := h.kinds(id); !slices.Equal(k, want) {
 		t.Errorf("history %v, want %v", k, want)
 	}
-	if err := h.Operate(ctx, ActionHold, id, "op", ""); !errors.Is(err, ErrNotFound) {
+	if err := h.Operate(ctx, ActionHold, id, "op", ""); !errors.Is(err, office.ErrNotFound) {
 		t.Errorf("Operate() on a removed message = %v, want ErrNotFound", err)
 	}
 	if err := h.Operate(ctx, "smash", id, "op", ""); err == nil {
 		t.Error("Operate() with an unknown action succeeded, want an error")
 	}
-	if _, err := h.OperateAll(ctx, "smash", Selection{}, "op", ""); err == nil {
+	if _, err := h.OperateAll(ctx, "smash", query.Selection{}, "op", ""); err == nil {
 		t.Error("OperateAll() with an unknown action succeeded, want an error")
 	}
 }
@@ -54,12 +59,12 @@ func TestOperationOnDeliveredMessageFails(t *testing.T) {
 			return h.Reroute(t.Context(), id, []string{"a.example"}, "op", "")
 		},
 		"edit": func(h *testQueue, id mail.MessageID) error {
-			return h.Edit(t.Context(), id, EditRequest{Add: []mail.Address{{Local: "c", Domain: "d.example"}}}, "op", "")
+			return h.Edit(t.Context(), id, edit.Request{Add: []mail.Address{{Local: "c", Domain: "d.example"}}}, "op", "")
 		},
 		"all": func(h *testQueue, id mail.MessageID) error {
-			n, err := h.OperateAll(t.Context(), ActionRemove, Selection{}, "op", "")
+			n, err := h.OperateAll(t.Context(), ActionRemove, query.Selection{}, "op", "")
 			if err == nil && n == 0 {
-				return ErrNotFound
+				return office.ErrNotFound
 			}
 			return fmt.Errorf("%d removed, %w", n, err)
 		},
@@ -78,12 +83,12 @@ func TestOperationOnDeliveredMessageFails(t *testing.T) {
 			}
 			var once sync.Once
 			h.faults.set(func() {
-				h.faults.propose = func(shard uint16, e event.Entry, next func() ([]cluster.Result, error)) (results []cluster.Result, err error) {
+				h.faults.propose = func(shard uint16, e event.Entry, next func() ([]fold.Result, error)) (results []fold.Result, err error) {
 					once.Do(func() {
 						delivered := event.Entry{Term: e.Term, Groups: []event.Group{{ID: id, At: e.Groups[0].At, Events: []event.Event{
 							&event.Delivered{Recipients: c.Recipients, Attempt: event.Attempt{Number: c.Number}}}}}}
 						if _, err = h.faults.clusterTransport.Propose(t.Context(), shard, e.Term, event.Encode(delivered)); err == nil {
-							err = cluster.ErrUnknownOutcome
+							err = group.ErrUnknownOutcome
 						}
 					})
 					if err != nil {
@@ -92,7 +97,7 @@ func TestOperationOnDeliveredMessageFails(t *testing.T) {
 					return next()
 				}
 			})
-			if err := action(h, id); !errors.Is(err, ErrNotFound) {
+			if err := action(h, id); !errors.Is(err, office.ErrNotFound) {
 				t.Errorf("operation on a delivered message = %v, want ErrNotFound", err)
 			}
 		})
@@ -106,9 +111,9 @@ func TestOperationWithUnknownOutcomeIsRetried(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	var once sync.Once
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			results, err := next()
-			once.Do(func() { results, err = nil, cluster.ErrUnknownOutcome })
+			once.Do(func() { results, err = nil, group.ErrUnknownOutcome })
 			return results, err
 		}
 	})
@@ -118,17 +123,17 @@ func TestOperationWithUnknownOutcomeIsRetried(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	h.shards.stopLeading(1)
-	if err := h.Operate(ctx, ActionRemove, id, "op", ""); !errors.Is(err, ErrUnavailable) {
+	if err := h.Operate(ctx, ActionRemove, id, "op", ""); !errors.Is(err, intake.ErrUnavailable) {
 		t.Errorf("Operate() without a leader = %v, want ErrUnavailable", err)
 	}
 }
 
 func TestListsArePagedInOrderOverAllShards(t *testing.T) {
-	h := open(t, 3, Options{Filter: func(expr string) (Condition, error) {
+	h := open(t, 3, Options{Filter: func(expr string) (query.Condition, error) {
 		if expr != "big" {
 			return nil, fmt.Errorf("unknown name %q", expr)
 		}
-		return func(m *state.Message, _ RecipientCounts) (bool, error) { return m.Accepted.Size > 60, nil }, nil
+		return func(m *state.Message, _ query.RecipientCounts) (bool, error) { return m.Accepted.Size > 60, nil }, nil
 	}})
 	for range 3 {
 		h.awaitLeader()
@@ -142,7 +147,7 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 	ctx := t.Context()
 	var got []mail.MessageID
 	for cursor := ""; ; {
-		page, err := h.List(ctx, Selection{}, cursor, 7)
+		page, err := h.List(ctx, query.Selection{}, cursor, 7)
 		if err != nil || len(page.Messages) > 7 || len(page.Stale) != 0 {
 			t.Fatalf("List() = %d messages, stale %v, %v, want at most 7 and no stale shards", len(page.Messages), page.Stale, err)
 		}
@@ -160,29 +165,29 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		s Selection
+		s query.Selection
 		n int
 	}{
-		{Selection{State: "held"}, 1},
-		{Selection{State: "due"}, 29},
-		{Selection{State: "deferred"}, 0},
-		{Selection{Domain: "B.example"}, 15},
-		{Selection{Sender: "from@a.example"}, 30},
-		{Selection{Sender: "<>"}, 0},
-		{Selection{OlderThan: time.Hour}, 0},
-		{Selection{If: "big"}, 23},
+		{query.Selection{State: "held"}, 1},
+		{query.Selection{State: "due"}, 29},
+		{query.Selection{State: "deferred"}, 0},
+		{query.Selection{Domain: "B.example"}, 15},
+		{query.Selection{Sender: "from@a.example"}, 30},
+		{query.Selection{Sender: "<>"}, 0},
+		{query.Selection{OlderThan: time.Hour}, 0},
+		{query.Selection{If: "big"}, 23},
 	} {
 		page, err := h.List(ctx, c.s, "", 100)
 		if err != nil || len(page.Messages) != c.n || page.Cursor != "" {
 			t.Errorf("List(%+v) = %d messages, %v, want %d on one page", c.s, len(page.Messages), err, c.n)
 		}
 	}
-	for _, s := range []Selection{{State: "odd"}, {If: "bad"}} {
+	for _, s := range []query.Selection{{State: "odd"}, {If: "bad"}} {
 		if _, err := h.List(ctx, s, "", 1); err == nil {
 			t.Errorf("List(%+v) succeeded, want an error", s)
 		}
 	}
-	n, err := h.OperateAll(ctx, ActionRemove, Selection{Domain: "c.example"}, "op", "test")
+	n, err := h.OperateAll(ctx, ActionRemove, query.Selection{Domain: "c.example"}, "op", "test")
 	if totals, _ := h.Count(ctx); err != nil || n != 15 || totals.Total != 15 || totals.Held+totals.Due != 15 {
 		t.Errorf("OperateAll() removed %d and left %+v, error %v, want 15 removed and 15 left", n, totals, err)
 	}
@@ -191,7 +196,7 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 func TestShowFailsForUnknownMessage(t *testing.T) {
 	h := open(t, 1, Options{})
 	h.awaitLeader()
-	if _, _, err := h.Show(t.Context(), h.newMessageID(1)); !errors.Is(err, ErrNotFound) {
+	if _, _, err := h.Show(t.Context(), h.newMessageID(1)); !errors.Is(err, office.ErrNotFound) {
 		t.Errorf("Show() = %v, want ErrNotFound", err)
 	}
 	if _, _, err := h.Show(t.Context(), h.newMessageID(9)); err == nil {

@@ -8,8 +8,8 @@ import (
 
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
@@ -47,7 +47,7 @@ func TestDeliveryAfter451IsRecordedAsInDoubt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := <-reported; !errors.Is(err, queue.ErrCommitUnknown) {
+		if err := <-reported; !errors.Is(err, intake.ErrCommitUnknown) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
 		time.Sleep(10 * time.Minute) // virtual time

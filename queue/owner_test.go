@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group"
 	"quorumta/mail"
+	"quorumta/queue/intake"
 )
 
 // A resubmission waits for its owner shard while that briefly lacks a leader or a second zone, because another
@@ -17,12 +19,12 @@ func TestAHomeIsWaitedFor(t *testing.T) {
 		h.awaitLeader()
 	}
 	e := mail.Envelope{From: address("a@a.example"), Recipients: []mail.Recipient{{Address: address("b@b.example")}}}
-	f := NewFingerprint("login ann", &e, "<1@a.example>")
+	f := intake.NewFingerprint("login ann", &e, "<1@a.example>")
 	owner, ready := h.owners.Home(f)
 	if owner == 0 || !ready {
 		t.Fatalf("Home() = %d, %v, want a ready shard", owner, ready)
 	}
-	for _, err := range []error{cluster.ErrNotLeader, cluster.ErrOneZone} {
+	for _, err := range []error{group.ErrNotLeader, cluster.ErrOneZone} {
 		h.faults.set(func() { h.faults.accepting = map[uint16]error{owner: fmt.Errorf("%w: shard %d", err, owner)} })
 		if got, ready := h.owners.Home(f); got != owner || ready {
 			t.Errorf("%v: shard %d, ready %v; want to wait for shard %d", err, got, ready, owner)
@@ -36,10 +38,10 @@ func TestOwnerTimeoutsRunConcurrently(t *testing.T) {
 	for range 3 {
 		h.awaitLeader()
 	}
-	f := NewFingerprint("login ann", &mail.Envelope{From: address("a@a.example")}, "<1@a.example>")
+	f := intake.NewFingerprint("login ann", &mail.Envelope{From: address("a@a.example")}, "<1@a.example>")
 	order := f.RankOwners(h.members.Shards())
 	h.faults.set(func() {
-		h.faults.accepting = map[uint16]error{order[0]: cluster.ErrNotLeader, order[1]: cluster.ErrNotLeader}
+		h.faults.accepting = map[uint16]error{order[0]: group.ErrNotLeader, order[1]: group.ErrNotLeader}
 	})
 	if got, ready := h.owners.Home(f); got != order[0] || ready {
 		t.Fatalf("Home() = %d, %v, want to wait for shard %d", got, ready, order[0])

@@ -6,9 +6,6 @@ import (
 	"quorumta/queue/permits"
 )
 
-// Permit is this node's leased share of a cluster-wide limit.
-type Permit = permits.Permit
-
 // newPermits creates the manager of this node's shares of cluster-wide limits.
 func (q *Queue) newPermits() *permits.Node {
 	return permits.New(permits.Options{
@@ -27,6 +24,6 @@ func (q *Queue) Granted() <-chan struct{} { return q.permits.Granted() }
 // Permit returns this node's share of the cluster-wide limit with the given key. connections is the connection
 // limit for the whole cluster, or 0 for none; rate limits are always shared. Permit does not block: shares are
 // requested in the background once the permit is used.
-func (q *Queue) Permit(key string, connections int) *Permit {
+func (q *Queue) Permit(key string, connections int) *permits.Permit {
 	return q.permits.Permit(key, connections)
 }

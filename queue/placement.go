@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"quorumta/cluster"
+	"quorumta/queue/intake"
 )
 
 // chooseShard selects a shard for a new message. It prefers shards that this node leads, then those led in
@@ -54,9 +55,9 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 		return lastResort, nil
 	}
 	if full > 0 && full == accepting {
-		return 0, ErrDiskFull
+		return 0, intake.ErrDiskFull
 	}
-	return 0, fmt.Errorf("%w: no shard is accepting mail", ErrUnavailable)
+	return 0, fmt.Errorf("%w: no shard is accepting mail", intake.ErrUnavailable)
 }
 
 // remoteLeaderRank is the rank of a shard that another node leads. If that node is in another zone, the rank is

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // events returns the events that record the change for a whole message.
@@ -36,7 +38,7 @@ var noEffect = map[Action]string{
 
 // plan returns the expected effect of a valid change on a target and, unless it skips the message, the group that
 // records it.
-func (q *Queue) plan(c Change, t Target) (Effect, event.Group) {
+func (q *Queue) plan(c Change, t query.Target) (Effect, event.Group) {
 	e := Effect{ID: t.Message.Accepted.ID, Message: t.Message}
 	g := event.Group{ID: e.ID}
 	if t.Inseparable {
@@ -66,7 +68,7 @@ func (q *Queue) plan(c Change, t Target) (Effect, event.Group) {
 // for a whole message, which every format version has.
 type planner struct {
 	Change
-	Target
+	query.Target
 	// whole is the result of Target.IsWhole, and canRestrict that of Queue.AllowsRecipientActions.
 	whole, canRestrict bool
 	now                time.Time
@@ -97,12 +99,12 @@ func (p *planner) planStep() step {
 }
 
 // selected returns the target's recipients that match.
-func (p *planner) selected(match func(*state.Recipient) bool) []uint32 {
+func (p *planner) selected(match func(*roster.Recipient) bool) []uint32 {
 	return slices.DeleteFunc(slices.Clone(p.Recipients), func(n uint32) bool { return !match(&p.Message.Recipients[n]) })
 }
 
 // others returns the recipients outside the target that match.
-func (p *planner) others(match func(*state.Recipient) bool) (list []uint32) {
+func (p *planner) others(match func(*roster.Recipient) bool) (list []uint32) {
 	for n := range uint32(len(p.Message.Recipients)) {
 		if _, selected := slices.BinarySearch(p.Recipients, n); !selected && match(&p.Message.Recipients[n]) {
 			list = append(list, n)
@@ -125,11 +127,11 @@ func (p *planner) changing(recipients []uint32, whole bool, restricted event.Eve
 }
 
 // isPending reports whether a recipient waits for its next attempt.
-func isPending(r *state.Recipient) bool { return r.Phase == state.Pending }
+func isPending(r *roster.Recipient) bool { return r.Phase == roster.Pending }
 
 // isFree reports whether a recipient is queued and has no hold of its own.
-func isFree(r *state.Recipient) bool {
-	return r.Phase.IsQueued() && r.Phase != state.Held && r.Hold == nil
+func isFree(r *roster.Recipient) bool {
+	return r.Phase.IsQueued() && r.Phase != roster.Held && r.Hold == nil
 }
 
 // hold plans a hold. That of a whole message adds to the holds of policy rules.
@@ -137,7 +139,7 @@ func (p *planner) hold() step {
 	if p.Message.IsHeldAsWhole() {
 		return step{skipped: noEffect[p.Act]}
 	}
-	list := p.selected(func(r *state.Recipient) bool { return isFree(r) || (p.whole && r.IsQuarantined()) })
+	list := p.selected(func(r *roster.Recipient) bool { return isFree(r) || (p.whole && r.IsQuarantined()) })
 	return p.changing(list, p.whole, &event.Held{By: p.By, Why: p.Reason, Recipients: list})
 }
 
@@ -145,15 +147,15 @@ func (p *planner) hold() step {
 func (p *planner) release() step {
 	heldAsWhole := p.Message.IsHeldAsWhole()
 	keepsQuarantine := p.KeepQuarantine != nil && p.KeepQuarantine(p.Message)
-	stays := func(r *state.Recipient) bool { return state.IsPaused(r) || (keepsQuarantine && r.IsQuarantined()) }
+	stays := func(r *roster.Recipient) bool { return state.IsPaused(r) || (keepsQuarantine && r.IsQuarantined()) }
 	staying := p.selected(stays)
-	list := p.selected(func(r *state.Recipient) bool { return !stays(r) && (heldAsWhole || !isFree(r)) })
+	list := p.selected(func(r *roster.Recipient) bool { return !stays(r) && (heldAsWhole || !isFree(r)) })
 	switch {
 	case p.whole && heldAsWhole && len(staying) > 0 && len(list) == len(p.selected(isFree)):
 		return step{events: []event.Event{&event.Released{By: p.By, Why: p.Reason, Own: true}}, changed: list}
 	case len(list) > 0:
 		return p.changing(list, p.whole && len(staying) == 0, &event.Released{By: p.By, Why: p.Reason, Recipients: list, Exempt: heldAsWhole})
-	case len(p.selected((*state.Recipient).IsQuarantined)) > 0:
+	case len(p.selected((*roster.Recipient).IsQuarantined)) > 0:
 		return step{skipped: SkippedQuarantined}
 	case p.Message.Suspended || len(staying) > 0:
 		return step{skipped: "restored from a backup; use quorumta queue release --restored"}
@@ -177,9 +179,9 @@ func (p *planner) retry() step {
 // remove plans a removal. That of a whole message also deletes the content that is retained for its completed
 // recipients, which a filter on recipients must not do.
 func (p *planner) remove() step {
-	mayBeResent := func(r *state.Recipient) bool {
-		failed := r.Phase == state.Failed || r.Phase == state.Expired || r.Phase == state.Bounced
-		return failed || (r.Phase == state.Delivered && p.Message.Accepted.Keep)
+	mayBeResent := func(r *roster.Recipient) bool {
+		failed := r.Phase == roster.Failed || r.Phase == roster.Expired || r.Phase == roster.Bounced
+		return failed || (r.Phase == roster.Delivered && p.Message.Accepted.Keep)
 	}
 	whole := p.whole && (!p.Filtered || len(p.others(mayBeResent)) == 0)
 	drop := &event.Edited{By: p.By, Why: p.Reason, Drop: p.Recipients, Count: uint32(len(p.Message.Recipients)), Removal: p.canRestrict}

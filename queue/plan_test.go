@@ -9,8 +9,10 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // must fails the test if err is not nil.
@@ -47,7 +49,7 @@ func (h *testQueue) describeRecipients(id mail.MessageID) string {
 			name = "restored"
 		case r.Phase.IsQueued() && m.Held:
 			name = "held"
-		case r.Phase == state.Pending && r.Due.After(h.clock.Now().Add(time.Minute)):
+		case r.Phase == roster.Pending && r.Due.After(h.clock.Now().Add(time.Minute)):
 			name = "deferred"
 		}
 		list = append(list, name+strings.Join(append([]string{""}, m.HostsOf(uint32(n))...), ">"))
@@ -56,7 +58,7 @@ func (h *testQueue) describeRecipients(id mail.MessageID) string {
 }
 
 // changeAll applies a change, and returns its effects.
-func (h *testQueue) changeAll(c Change, s Selection) (effects []Effect) {
+func (h *testQueue) changeAll(c Change, s query.Selection) (effects []Effect) {
 	h.t.Helper()
 	c.By = "op"
 	h.must(h.ChangeAll(h.t.Context(), c, s, func(e Effect) { effects = append(effects, e) }))
@@ -79,16 +81,16 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 			{reroute, Change{Act: ActionReroute}, "deferred>new deferred>new", "deferred deferred>new"},
 			{Change{Act: ActionHold}, Change{Act: ActionRelease}, "held held", "deferred held"},
 		} {
-			for _, query := range []string{"", "to:a@gone.example", "host:mx.gone.example", `reply:"gone busy"`, "gone.example"} {
-				s := Selection{Domain: "gone.example"}
-				if query != "" {
-					q, err := words.Parse(query, time.Now())
+			for _, selection := range []string{"", "to:a@gone.example", "host:mx.gone.example", `reply:"gone busy"`, "gone.example"} {
+				s := query.Selection{Domain: "gone.example"}
+				if selection != "" {
+					q, err := words.Parse(selection, time.Now())
 					h.must(err)
-					s = Selection{Query: &q}
+					s = query.Selection{Query: &q}
 				}
 				id := h.deferTwo()
 				if c.whole.Act != "" {
-					h.changeAll(c.whole, Selection{})
+					h.changeAll(c.whole, query.Selection{})
 				}
 				want, skipped := c.after, ""
 				if level < event.RecipientsVersion && c.before != "" {
@@ -96,9 +98,9 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 				}
 				effects := h.changeAll(c.change, s)
 				if got := h.describeRecipients(id); got != want || len(effects) != 1 || effects[0].Skipped != skipped || fmt.Sprint(effects[0].Recipients) != "[0]" {
-					t.Errorf("version %d, %+v for %q: recipients are %q with %+v, want %q", level, c.change, query, got, effects, want)
+					t.Errorf("version %d, %+v for %q: recipients are %q with %+v, want %q", level, c.change, selection, got, effects, want)
 				}
-				h.changeAll(Change{Act: ActionRemove}, Selection{Sender: effects[0].Message.Accepted.Envelope.From.String()})
+				h.changeAll(Change{Act: ActionRemove}, query.Selection{Sender: effects[0].Message.Accepted.Envelope.From.String()})
 				if _, err := h.Queued(t.Context(), id); err == nil {
 					t.Fatal("a removal by sender has left a recipient")
 				}
@@ -109,8 +111,8 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 
 // openWithExpressions opens a queue whose filter knows a few expressions about the recipients of deferTwo.
 func openWithExpressions(t *testing.T) *testQueue {
-	filter := func(text string) (Condition, error) {
-		return func(m *state.Message, whole RecipientCounts) (bool, error) {
+	filter := func(text string) (query.Condition, error) {
+		return func(m *state.Message, whole query.RecipientCounts) (bool, error) {
 			several := max(len(m.Recipients), whole.Addresses) > 1
 			gone := m.Recipients[0].Address.Domain == "gone.example"
 			if text == "fails for one" && !gone {
@@ -133,7 +135,7 @@ func TestExpressionSelectsRecipients(t *testing.T) {
 	for expr, want := range map[string]string{
 		"gone": "held deferred", "several": "held held", "several and gone": "held deferred", "both": unchanged, "fails for one": unchanged,
 	} {
-		effects := h.changeAll(Change{Act: ActionHold}, Selection{If: expr})
+		effects := h.changeAll(Change{Act: ActionHold}, query.Selection{If: expr})
 		if got := h.describeRecipients(id); got != want || len(effects) != 1 || (effects[0].Skipped == SkippedInseparable) != (want == unchanged) {
 			t.Errorf("after a hold for %q, recipients are %q with the effects %+v, want %q", expr, got, effects, want)
 		}
@@ -152,7 +154,7 @@ func TestExpressionSelectsRecipientsToResend(t *testing.T) {
 	h.must(h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{failed}}))
 	for expr, want := range map[string]int{"several": 2, "several and gone": 1, "both": 0} {
 		var effects []ResendEffect
-		resend := BulkResend{Query: RetainedQuery{ID: id, Selection: Selection{If: expr}}, By: "op", DryRun: true}
+		resend := BulkResend{Query: query.RetainedQuery{ID: id, Selection: query.Selection{If: expr}}, By: "op", DryRun: true}
 		h.must(h.ResendAll(t.Context(), resend, nil, func(e ResendEffect) { effects = append(effects, e) }))
 		if len(effects) != 1 || len(effects[0].Original.Recipients) != want || (effects[0].Skipped == SkippedInseparable) != (want == 0) {
 			t.Errorf("a resend for %q has the effects %+v, want %d recipients", expr, effects, want)
@@ -173,8 +175,8 @@ func TestRestoredMailIsResumedForSelectedRecipients(t *testing.T) {
 		leader := h.awaitLeader()
 		id := h.deferTwo()
 		h.must(leader.ProposeOne(t.Context(), pause(id)).Err)
-		h.changeAll(Change{Act: ActionResume}, Selection{Restored: true, Domain: "gone.example"})
-		h.changeAll(Change{Act: ActionRelease}, Selection{})
+		h.changeAll(Change{Act: ActionResume}, query.Selection{Restored: true, Domain: "gone.example"})
+		h.changeAll(Change{Act: ActionRelease}, query.Selection{})
 		if got := h.describeRecipients(id); got != "deferred restored" {
 			t.Errorf("%s: recipients are %q, want only the first resumed", name, got)
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // submitUndecodable submits a message whose log entry no replica can decode.
@@ -16,7 +16,7 @@ func (w *world) submitUndecodable(m *member) error {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	_, err = u.Commit(queue.Submission{Envelope: mail.Envelope{
+	_, err = u.Commit(intake.Submission{Envelope: mail.Envelope{
 		From:       mail.Address{Local: "from", Domain: "a.example"},
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "to", Domain: "b.example"}}},
 		Return:     99,
@@ -34,7 +34,7 @@ func TestRepeatedPoisonSubmissionStopsOneShard(t *testing.T) {
 		}
 		for _, name := range w.names {
 			refusal := w.submitUndecodable(w.nodes[name])
-			if !errors.Is(refusal, queue.ErrUnavailable) && !errors.Is(refusal, queue.ErrCommitUnknown) {
+			if !errors.Is(refusal, intake.ErrUnavailable) && !errors.Is(refusal, intake.ErrCommitUnknown) {
 				t.Errorf("retry through %s = %v, want a temporary failure", name, refusal)
 			}
 			if _, err := w.trySubmit(w.nodes[name], 600<<10); err != nil {

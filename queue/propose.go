@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group"
 	"quorumta/internal/system/rpc"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -25,8 +26,8 @@ const (
 // classifyProposeError wraps an error of cluster.Node.Propose in batch.ErrNotProposed if nothing was proposed.
 func classifyProposeError(err error) error {
 	switch {
-	case errors.Is(err, cluster.ErrUnknownOutcome): // regardless of its cause
-	case errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrNoSuchShard), errors.Is(err, cluster.ErrDiskFull), errors.Is(err, cluster.ErrTooLarge):
+	case errors.Is(err, group.ErrUnknownOutcome): // regardless of its cause
+	case errors.Is(err, group.ErrNotLeader), errors.Is(err, cluster.ErrNoSuchShard), errors.Is(err, cluster.ErrDiskFull), errors.Is(err, group.ErrTooLarge):
 		return fmt.Errorf("%w: %w", batch.ErrNotProposed, err)
 	}
 	return err
@@ -175,7 +176,7 @@ func decodeVerdicts(reply []byte, n int) []batch.Verdict {
 		case respDuplicate:
 			all[i].Err = batch.ErrDuplicatePending
 		case respUnknown:
-			all[i].Err = cluster.ErrUnknownOutcome
+			all[i].Err = group.ErrUnknownOutcome
 		default:
 			all[i].Result = state.Result(b)
 		}

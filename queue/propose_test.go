@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -44,8 +45,8 @@ func TestForwardedProposalUsesClusterFormatVersion(t *testing.T) {
 
 // An unknown outcome stays unknown whatever its cause, both locally and on the requesting node.
 func TestUnknownOutcomeIsNotARejection(t *testing.T) {
-	for _, reason := range []error{cluster.ErrDiskFull, cluster.ErrNotLeader} {
-		if v := (batch.Verdict{Err: classifyProposeError(fmt.Errorf("%w: %w", cluster.ErrUnknownOutcome, reason))}); v.NotProposed() {
+	for _, reason := range []error{cluster.ErrDiskFull, group.ErrNotLeader} {
+		if v := (batch.Verdict{Err: classifyProposeError(fmt.Errorf("%w: %w", group.ErrUnknownOutcome, reason))}); v.NotProposed() {
 			t.Errorf("NotProposed() = true for %v, want false", v.Err)
 		}
 		if v := (batch.Verdict{Err: classifyProposeError(reason)}); !v.NotProposed() {

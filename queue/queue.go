@@ -31,40 +31,6 @@ import (
 	"quorumta/queue/unsettled"
 )
 
-// Reasons why a message is not accepted. All of them produce a 4xx reply.
-const (
-	// ErrUnavailable means that no shard accepts mail; nothing was proposed (451 4.3.0).
-	ErrUnavailable = intake.ErrUnavailable
-	// ErrDiskFull means that no shard has enough disk space (452 4.3.1).
-	ErrDiskFull = intake.ErrDiskFull
-	// ErrCommitUnknown means that the commit outcome is unknown, or that the message was recorded as abandoned
-	// (451 4.3.0).
-	ErrCommitUnknown = intake.ErrCommitUnknown
-)
-
-// Other errors of the queue.
-var (
-	// ErrNotFound means that the message is neither queued nor in the history.
-	ErrNotFound = office.ErrNotFound
-	// ErrStale means that the attempt was superseded or the recipient has completed. The final dot must not be
-	// sent.
-	ErrStale = office.ErrStale
-	// ErrLeadershipLost means that this node no longer leads the shard in that term. The final dot must not be
-	// sent.
-	ErrLeadershipLost = office.ErrLeadershipLost
-	// ErrDamaged means that the stored content does not match its digest.
-	ErrDamaged = office.ErrDamaged
-	// ErrTooNew means that a member runs a version without this feature, or that the upgrade has not been
-	// finished.
-	ErrTooNew = office.ErrTooNew
-	// ErrNoMap means that this node has just joined and has not received the cluster map yet. Retry shortly.
-	ErrNoMap = query.ErrNoMap
-	// ErrNoReplica means that no node with a replica of the shard responds.
-	ErrNoReplica = query.ErrNoReplica
-	// ErrIncomplete means that a history may lack its newest events.
-	ErrIncomplete = query.ErrIncomplete
-)
-
 // Options configures a Queue.
 type Options struct {
 	// SubmitWait is how long a submission with an unknown outcome is retried; 0 means 30 s.
@@ -87,7 +53,7 @@ type Options struct {
 	// IndexDir holds this node's search index. If it is "", searches scan the history.
 	IndexDir string
 	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
-	Filter func(expr string) (Condition, error)
+	Filter func(expr string) (query.Condition, error)
 	// Level returns the event format version that the cluster may use. It rises only when every member
 	// supports it and the upgrade is finished. nil means event.Newest.
 	Level func() int
@@ -315,9 +281,6 @@ func (q *Queue) Await(ctx context.Context) error {
 	return err
 }
 
-// OutageWaiter is a client that prefers a late reply to a refusal while no shard accepts mail.
-type OutageWaiter = intake.OutageWaiter
-
 // Strain returns the current commit latency: how long this node's clients wait after sending a message. It is
 // 0 if no mail is arriving.
 func (q *Queue) Strain() time.Duration { return q.intake.CommitLatency() }
@@ -329,22 +292,10 @@ func (q *Queue) Time() time.Time { return q.clock.Corrected() }
 // not record Expired and Warned events.
 func (q *Queue) ClockTrusted() bool { return q.clock.Trusted() }
 
-// Submission is the envelope and metadata of a new message.
-type Submission = intake.Submission
-
-// Journal is a journal report for an archive, and Frame is the text that it wraps around the message.
-type (
-	Journal = intake.Journal
-	Frame   = intake.Frame
-)
-
-// Upload is a message that is being received. It is not safe for concurrent use.
-type Upload = intake.Upload
-
 // Begin starts a new message. prefix builds the header fields that are stored before the content, given the
 // message's ID. It is called again if the message moves to another shard and gets a new ID. Begin returns
 // ErrUnavailable or ErrDiskFull if no shard accepts mail. It is safe for concurrent use.
-func (q *Queue) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
+func (q *Queue) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*intake.Upload, error) {
 	return q.intake.Begin(ctx, nil, nil, prefix)
 }
 

@@ -9,8 +9,9 @@ import (
 
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -18,7 +19,7 @@ import (
 func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 	for {
 		m.mu.Lock()
-		leaders := slices.Collect(func(yield func(*queue.Leader) bool) {
+		leaders := slices.Collect(func(yield func(*office.Leader) bool) {
 			for _, o := range m.leaders {
 				if !yield(o) {
 					return
@@ -83,7 +84,7 @@ func giveUpDuringFailover(t *testing.T, heirGoesOn time.Duration) {
 				switch {
 				case err == nil:
 					accepted[id] = true
-				case errors.Is(err, queue.ErrCommitUnknown), errors.Is(err, queue.ErrUnavailable):
+				case errors.Is(err, intake.ErrCommitUnknown), errors.Is(err, intake.ErrUnavailable):
 					refused[generated] = true
 				default:
 					t.Error(err)
@@ -128,7 +129,7 @@ func (w *world) submitNoting(m *member, generated *mail.MessageID) (mail.Message
 		u.Abort()
 		return "", err
 	}
-	return u.Commit(queue.Submission{Envelope: mail.Envelope{
+	return u.Commit(intake.Submission{Envelope: mail.Envelope{
 		From:       mail.Address{Local: "from", Domain: "a.example"},
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "to", Domain: "b.example"}}},
 	}})

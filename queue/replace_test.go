@@ -3,9 +3,11 @@ package queue
 import (
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 )
 
 // Replace reports whether the DSN was committed: true even after an unknown outcome, and false if the message
@@ -18,11 +20,11 @@ func TestReplaceReportsWhetherDSNWasCommitted(t *testing.T) {
 		switch name {
 		case "unknown":
 			h.faults.set(func() {
-				h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+				h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 					results, err := next()
 					if has(e, event.KindRemoved) {
 						h.faults.set(func() { h.faults.propose = nil })
-						err = cluster.ErrUnknownOutcome
+						err = group.ErrUnknownOutcome
 					}
 					return results, err
 				}
@@ -38,7 +40,7 @@ func TestReplaceReportsWhetherDSNWasCommitted(t *testing.T) {
 			t.Errorf("%s: Replace() = %v, %v, want %v", name, replaced, err, want)
 		}
 		found := false
-		page, err := h.List(t.Context(), Selection{}, "", 10)
+		page, err := h.List(t.Context(), query.Selection{}, "", 10)
 		if err != nil {
 			t.Fatal(err)
 		}

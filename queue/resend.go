@@ -11,6 +11,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/internal/resend"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
@@ -188,7 +189,7 @@ func (q *Queue) eachPart(ctx context.Context, a *event.Accepted, f func(n uint32
 		}
 	}
 	if hash.Sum() != a.Digest {
-		return fmt.Errorf("cannot resend %s: %w; try again on another node", a.ID, ErrDamaged)
+		return fmt.Errorf("cannot resend %s: %w; try again on another node", a.ID, office.ErrDamaged)
 	}
 	return nil
 }

@@ -10,7 +10,9 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // hasContent reports whether the replica has content of a message.
@@ -20,7 +22,7 @@ func (h *testQueue) hasContent(id mail.MessageID) (has bool) {
 }
 
 // submitAndBounce submits a message and bounces it as an operator would.
-func (h *testQueue) submitAndBounce(s Submission) mail.MessageID {
+func (h *testQueue) submitAndBounce(s intake.Submission) mail.MessageID {
 	h.t.Helper()
 	u, err := h.Begin(h.t.Context(), received)
 	if err == nil {
@@ -111,7 +113,7 @@ func TestResend(t *testing.T) {
 		}
 		got := ""
 		for i, r := range m.Recipients {
-			got += fmt.Sprintf("%s %v %t;", r.Address, m.Handling(uint32(i)).Vars, r.Phase == state.Held)
+			got += fmt.Sprintf("%s %v %t;", r.Address, m.Handling(uint32(i)).Vars, r.Phase == roster.Held)
 		}
 		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.Resent{Of: id, By: "op", Why: "asked for"}) {
 			t.Errorf("resent recipients = %s, want %s; content %q; Resent %+v", got, want, text, m.Accepted.Resent)

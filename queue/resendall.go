@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"slices"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/internal/resend"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -29,7 +30,7 @@ const (
 
 // BulkResend is an operator's request to resend the selected recipients of retained messages.
 type BulkResend struct {
-	Query      RetainedQuery
+	Query      query.RetainedQuery
 	By, Reason string
 	DryRun     bool
 	// Excludes, if set, leaves out messages that the query selects.
@@ -49,7 +50,7 @@ func noOptOuts([]state.Record) (func(mail.Recipient) bool, error) {
 type ResendEffect struct {
 	Effect
 	// Original has only the recipients that are resent.
-	Original Retained
+	Original query.Retained
 	// Copy is the new message, if there is one.
 	Copy mail.MessageID
 	// OptedOut lists the selected recipients that ResendAll has excluded.
@@ -64,10 +65,10 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, re
 	if optOuts == nil {
 		optOuts = noOptOuts
 	}
-	start := FirstID(q.clock.Now())
+	start := query.FirstID(q.clock.Now())
 	var unreadable error
-	err := q.EachRetained(ctx, r.Query, func(page []Retained) error {
-		page = slices.DeleteFunc(page, func(m Retained) bool {
+	err := q.EachRetained(ctx, r.Query, func(page []query.Retained) error {
+		page = slices.DeleteFunc(page, func(m query.Retained) bool {
 			a := m.History.Accepted()
 			if r.Excludes != nil && r.Excludes(a.ID) {
 				return true
@@ -87,9 +88,9 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, re
 			for i, err := range errs {
 				report(effects[i])
 				switch {
-				case errors.Is(err, ErrNotResent), errors.Is(err, ErrDamaged):
+				case errors.Is(err, ErrNotResent), errors.Is(err, office.ErrDamaged):
 					unreadable = err
-				case err != nil && !errors.Is(failed, cluster.ErrUnknownOutcome):
+				case err != nil && !errors.Is(failed, group.ErrUnknownOutcome):
 					failed = err
 				}
 			}
@@ -103,7 +104,7 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, re
 }
 
 // resendSelected resends one message of a BulkResend.
-func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOuts, m Retained) (ResendEffect, error) {
+func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOuts, m query.Retained) (ResendEffect, error) {
 	q.reveal(nil, m.History.Records)
 	original := query.ParseOriginal(m.History.Records)
 	e := ResendEffect{Effect: Effect{ID: original.Accepted.ID}, Original: m}
@@ -157,7 +158,7 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 	case errors.Is(err, errAlreadyResent):
 		e.Skipped = skippedResent
 		return e, nil
-	case errors.Is(err, cluster.ErrUnknownOutcome):
+	case errors.Is(err, group.ErrUnknownOutcome):
 		e.Unknown = true
 	case err != nil:
 		e.Skipped = SkippedFailed

@@ -8,11 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/attempt"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // untrustedClockDelay is the retry delay for a recipient that has expired according to an untrusted clock.
@@ -52,7 +54,7 @@ func (q *Queue) Replace(ctx context.Context, outcome Outcome) (bool, error) {
 		return false, err
 	}
 	_, _, err = q.Show(ctx, g.Events[len(g.Events)-1].(*event.Accepted).ID)
-	if errors.Is(err, ErrNotFound) {
+	if errors.Is(err, office.ErrNotFound) {
 		return false, nil
 	}
 	return err == nil, err
@@ -87,7 +89,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 			q.endAttempts(g)
 			return nil
 		}
-		if !clock.Pause(ctx, wait) {
+		if !ctxtime.Sleep(ctx, wait) {
 			q.markAttemptsLost(g)
 			return fmt.Errorf("cannot record the delivery outcome of %s: %w (last error: %v)", g.ID, ctx.Err(), v.Error())
 		}
@@ -121,7 +123,7 @@ func mayBeInterrupted(r state.Reader, id mail.MessageID, late *event.Returned) b
 	return slices.ContainsFunc(late.Recipients, func(n uint32) bool {
 		p, queued := state.LoadProgress(r, id, n)
 		lagging := p.InFlightIn() == late.Number // this replica has yet to learn what ended the attempt
-		return !queued || lagging || p.Phase == state.Removed || p.Phase == state.Bounced
+		return !queued || lagging || p.Phase == roster.Removed || p.Phase == roster.Bounced
 	})
 }
 

@@ -14,9 +14,6 @@ import (
 
 const callResume rpc.Method[resumeRequest, resumeResponse] = "queue.resume"
 
-// Suspension describes why the messages of a restored shard are suspended.
-type Suspension = query.Suspension
-
 // resumeRequest asks a leader to end the suspension of a shard.
 type resumeRequest struct {
 	Shard uint16 `json:"shard"`
@@ -50,7 +47,7 @@ func (q *Queue) Resume(ctx context.Context, by string) error {
 	if totals, unread := q.Count(ctx); unread == nil && totals.Held == 0 && len(totals.Stale) == 0 {
 		return err
 	}
-	_, imported := q.OperateAll(ctx, ActionResume, Selection{Restored: true}, by, "")
+	_, imported := q.OperateAll(ctx, ActionResume, query.Selection{Restored: true}, by, "")
 	return errors.Join(err, imported)
 }
 

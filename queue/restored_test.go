@@ -9,11 +9,14 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/notes"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
 // restored returns a queue with count messages that are suspended as if restored from a backup.
-func restored(t *testing.T, o Options, count int) (*testQueue, *Leader, []mail.MessageID) {
+func restored(t *testing.T, o Options, count int) (*testQueue, *office.Leader, []mail.MessageID) {
 	h := open(t, 1, o)
 	leader := h.awaitLeader()
 	var ids []mail.MessageID
@@ -33,17 +36,17 @@ func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {
 	if rows := waitDue(t, o, 1); len(rows) != 1 || rows[0].ID != now {
 		t.Errorf("Due() = %v, want only the new message", rows)
 	}
-	if _, err := o.Claim(t.Context(), ids[0], []uint32{0}); !errors.Is(err, ErrStale) {
+	if _, err := o.Claim(t.Context(), ids[0], []uint32{0}); !errors.Is(err, office.ErrStale) {
 		t.Errorf("Claim() of a restored message = %v, want ErrStale", err)
 	}
 	n, err := h.Count(t.Context())
 	if err != nil || n.Total != 4 || n.Restored != 3 || n.Held != 3 || n.Due != 1 || len(n.Suspended) != 1 || n.Suspended[0].By != "restore" {
 		t.Errorf("Count() = %+v, %v, want 3 restored and held, 1 due, and one suspension by restore", n, err)
 	}
-	if m, _, err := h.Show(t.Context(), ids[0]); err != nil || !m.Suspended || State(m, h.clock.Now()) != "held" {
+	if m, _, err := h.Show(t.Context(), ids[0]); err != nil || !m.Suspended || query.State(m, h.clock.Now()) != "held" {
 		t.Errorf("Show() = %+v, %v, want a suspended message in state held", m, err)
 	}
-	page, err := h.List(t.Context(), Selection{Restored: true}, "", 10)
+	page, err := h.List(t.Context(), query.Selection{Restored: true}, "", 10)
 	if err != nil || len(page.Messages) != 3 {
 		t.Errorf("List(Restored) = %d messages, %v, want 3", len(page.Messages), err)
 	}
@@ -52,7 +55,7 @@ func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitDue(t, o, 2)
-	if n, err := h.OperateAll(t.Context(), ActionResume, Selection{Restored: true, Domain: "c.example"}, "op", ""); n != 0 || err != nil {
+	if n, err := h.OperateAll(t.Context(), ActionResume, query.Selection{Restored: true, Domain: "c.example"}, "op", ""); n != 0 || err != nil {
 		t.Errorf("OperateAll() with a selection that matches nothing = %d, %v, want 0", n, err)
 	}
 	changed := o.Changed()
@@ -74,21 +77,21 @@ func TestEventsAboveFormatVersionAreNotProposed(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 1 }})
 	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Operate(t.Context(), ActionResume, id, "op", ""); !errors.Is(err, ErrTooNew) {
+	if err := h.Operate(t.Context(), ActionResume, id, "op", ""); !errors.Is(err, office.ErrTooNew) {
 		t.Errorf("Operate() = %v, want ErrTooNew", err)
 	}
-	if _, err := h.OperateAll(t.Context(), ActionResume, Selection{}, "op", ""); !errors.Is(err, ErrTooNew) {
+	if _, err := h.OperateAll(t.Context(), ActionResume, query.Selection{}, "op", ""); !errors.Is(err, office.ErrTooNew) {
 		t.Errorf("OperateAll() = %v, want ErrTooNew", err)
 	}
-	if err := h.Resume(t.Context(), "op"); !errors.Is(err, ErrTooNew) {
+	if err := h.Resume(t.Context(), "op"); !errors.Is(err, office.ErrTooNew) {
 		t.Errorf("Resume() = %v, want ErrTooNew", err)
 	}
 	expanded := Outcome{ID: id, Events: []event.Event{&event.Expanded{Into: make([]event.Child, 1), Count: 1}}}
-	if err := h.Resolve(t.Context(), expanded); !errors.Is(err, ErrTooNew) {
+	if err := h.Resolve(t.Context(), expanded); !errors.Is(err, office.ErrTooNew) {
 		t.Errorf("Resolve() = %v, want ErrTooNew", err)
 	}
 	v := o.Propose(t.Context(), []event.Group{{ID: id, Events: []event.Event{&event.Resumed{}}}})[0]
-	if !v.NotProposed() || !errors.Is(v.Err, ErrTooNew) {
+	if !v.NotProposed() || !errors.Is(v.Err, office.ErrTooNew) {
 		t.Errorf("Propose() = %+v, want not proposed with ErrTooNew", v)
 	}
 	h.faults.set(func() {
@@ -118,15 +121,15 @@ func TestSharedEntriesRequireFinalizedUpgrade(t *testing.T) {
 	level.Store(2)
 	h := open(t, 1, Options{Level: func() int { return int(level.Load()) }})
 	h.awaitLeader()
-	if err := h.Note(t.Context(), "key", "value", time.Time{}); !errors.Is(err, ErrTooNew) {
+	if err := h.Note(t.Context(), "key", "value", time.Time{}); !errors.Is(err, office.ErrTooNew) {
 		t.Errorf("Note() = %v, want ErrTooNew", err)
 	}
 	if n, ok := h.LookupNote("key"); !ok || n.Value != "value" {
 		t.Errorf("LookupNote() = %+v, %v, want the local value", n, ok)
 	}
 	for _, key := range []string{"", strings.Repeat("k", event.MaxNoteKey+1)} {
-		if err := h.Note(t.Context(), key, "", time.Time{}); !errors.Is(err, ErrNoteTooLong) {
-			t.Errorf("Note() with an invalid key = %v, want ErrNoteTooLong", err)
+		if err := h.Note(t.Context(), key, "", time.Time{}); !errors.Is(err, notes.ErrTooLong) {
+			t.Errorf("Note() with an invalid key = %v, want ErrTooLong", err)
 		}
 	}
 	level.Store(event.Newest)

@@ -5,9 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group/fold"
+	"quorumta/cluster/peers"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/encryption"
-	"quorumta/queue/clock"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
 )
@@ -39,7 +40,7 @@ func sealNote(with *encryption.Key, key, value string) string {
 
 // RevealNote returns the value that NoteSecret has stored in an entry. It fails with encryption.ErrNoKey or
 // encryption.ErrCorrupt.
-func (q *Queue) RevealNote(n Note) (string, error) {
+func (q *Queue) RevealNote(n state.Note) (string, error) {
 	if keyOfNote(n) == 0 {
 		return n.Value, nil
 	}
@@ -48,14 +49,14 @@ func (q *Queue) RevealNote(n Note) (string, error) {
 }
 
 // keyOfNote returns the key with which an entry is encrypted, or 0.
-func keyOfNote(n Note) encryption.KeyID {
+func keyOfNote(n state.Note) encryption.KeyID {
 	id, _ := encryption.SealedWith([]byte(n.Value))
 	return id
 }
 
 // reencryptSecrets moves the secret entries of the shards that this node leads to the active key, until ctx ends.
 func (q *Queue) reencryptSecrets(ctx context.Context) {
-	for clock.Pause(ctx, reencryptInterval) {
+	for ctxtime.Sleep(ctx, reencryptInterval) {
 		active, _ := q.o.Keys.Active() // without a key, this node hands over its shards
 		if active == nil {
 			continue
@@ -70,9 +71,9 @@ func (q *Queue) reencryptSecrets(ctx context.Context) {
 
 // reencryptShard tries once to move each secret entry of a shard to the active key.
 func (q *Queue) reencryptShard(ctx context.Context, shard uint16, active *encryption.Key) {
-	var outdated []Note
+	var outdated []state.Note
 	_ = q.shards.View(shard, func(r state.Reader) { // it fails only without a replica
-		state.EachNote(r, SecretNotePrefix, func(n Note) bool {
+		state.EachNote(r, SecretNotePrefix, func(n state.Note) bool {
 			if keyOfNote(n) != active.ID() {
 				outdated = append(outdated, n)
 			}
@@ -88,15 +89,15 @@ func (q *Queue) reencryptShard(ctx context.Context, shard uint16, active *encryp
 
 // CountKeys counts the shard's messages with content and its secret entries by key.
 // It implements cluster.Machine.
-func (s *shard) CountKeys(view cluster.View) cluster.KeyCounts {
-	counts := cluster.KeyCounts{Messages: map[encryption.KeyID]uint64{}, Secrets: map[encryption.KeyID]uint64{}}
+func (s *shard) CountKeys(view fold.View) peers.KeyCounts {
+	counts := peers.KeyCounts{Messages: map[encryption.KeyID]uint64{}, Secrets: map[encryption.KeyID]uint64{}}
 	for _, use := range state.KeysInUse(view) {
 		counts.Messages[use.Key] = use.Queued + use.Retained + use.Uploads
 	}
 	if unencrypted := s.unencrypted.get(view); unencrypted > 0 {
 		counts.Messages[0] = unencrypted
 	}
-	state.EachNote(view, SecretNotePrefix, func(n Note) bool {
+	state.EachNote(view, SecretNotePrefix, func(n state.Note) bool {
 		counts.Secrets[keyOfNote(n)]++
 		return true
 	})

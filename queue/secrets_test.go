@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorumta/internal/system/encryption"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -13,11 +14,11 @@ import (
 func TestRotationDoesNotUndoAChangeToASecret(t *testing.T) {
 	const name = SecretNotePrefix + "shop/events"
 	for _, want := range []string{"original", "changed", ""} {
-		withKeys(t, func(t *testing.T, h *testQueue, _ *Leader, keys *changingKeys) {
+		withKeys(t, func(t *testing.T, h *testQueue, _ *office.Leader, keys *changingKeys) {
 			if err := h.NoteSecret(t.Context(), name, "original"); err != nil {
 				t.Fatal(err)
 			}
-			var read Note
+			var read state.Note
 			_ = h.shards.View(1, func(r state.Reader) { read, _ = state.NoteOf(r, name) })
 			var err error
 			switch want {

@@ -12,6 +12,8 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -70,7 +72,7 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 			t.Errorf("history = %v, want %v", k, want)
 		}
 		w.within(10*time.Second, "the leaders list it", func() bool { // leadership may be rebalanced meanwhile
-			page, err := m.queue.List(t.Context(), queue.Selection{State: "held"}, "", 10)
+			page, err := m.queue.List(t.Context(), query.Selection{State: "held"}, "", 10)
 			return err == nil && len(page.Messages) == 1 && len(page.Stale) == 0
 		})
 		w.within(10*time.Second, "who follows is told", func() bool {
@@ -163,10 +165,10 @@ func TestResumingThroughAnyNode(t *testing.T) {
 			t.Errorf("Count() = %+v, %v, want all messages resumed and due", n, err)
 		}
 		foreign := mail.NewMessageID(time.Now(), 9, [5]byte{})
-		if err := m.queue.Operate(t.Context(), queue.ActionHold, foreign, "op", ""); !errors.Is(err, queue.ErrNotFound) {
+		if err := m.queue.Operate(t.Context(), queue.ActionHold, foreign, "op", ""); !errors.Is(err, office.ErrNotFound) {
 			t.Errorf("Operate() for a nonexistent shard = %v, want ErrNotFound", err)
 		}
-		if _, _, err := m.queue.Show(t.Context(), foreign); !errors.Is(err, queue.ErrNotFound) {
+		if _, _, err := m.queue.Show(t.Context(), foreign); !errors.Is(err, office.ErrNotFound) {
 			t.Errorf("Show() for a nonexistent shard = %v, want ErrNotFound", err)
 		}
 	})

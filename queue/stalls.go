@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/queue/clock"
+	"quorumta/cluster/group"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 const (
@@ -54,7 +56,7 @@ func (q *Queue) CanCommit(shard uint16) bool {
 func (q *Queue) StaysStalled(ctx context.Context, shard uint16) bool {
 	for q.detectStall(shard) {
 		age, _ := q.stalled.age(shard)
-		if age >= stallTimeout || !clock.Pause(ctx, stallPollInterval) {
+		if age >= stallTimeout || !ctxtime.Sleep(ctx, stallPollInterval) {
 			return true
 		}
 	}
@@ -88,7 +90,7 @@ func (q *Queue) markStalled(shard uint16) {
 	}
 	s.since[shard] = time.Now()
 	q.shards.spawnContext(func(ctx context.Context) {
-		for !q.hasRecovered(ctx, shard) && clock.Pause(ctx, stallPollInterval) {
+		for !q.hasRecovered(ctx, shard) && ctxtime.Sleep(ctx, stallPollInterval) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -103,7 +105,7 @@ func (q *Queue) hasRecovered(ctx context.Context, shard uint16) bool {
 	if errors.Is(err, cluster.ErrNoSuchShard) {
 		return true
 	}
-	if errors.Is(err, cluster.ErrNotLeader) || q.node.DisksStalled(shard) {
+	if errors.Is(err, group.ErrNotLeader) || q.node.DisksStalled(shard) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
@@ -116,5 +118,5 @@ func (q *Queue) hasRecovered(ctx context.Context, shard uint16) bool {
 func (q *Queue) lacksQuorum() bool {
 	shard, err := q.chooseShard(nil)
 	_, stalled := q.stalled.age(shard)
-	return stalled || errors.Is(err, ErrUnavailable)
+	return stalled || errors.Is(err, intake.ErrUnavailable)
 }

@@ -8,6 +8,7 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // PROTOCOL 20: timestamps never decrease, so one from a clock that jumped ahead would delay all later mail on
@@ -69,7 +70,7 @@ func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.Warned != 0 {
+	if r := phase(t, o, id, 0); r.Phase != roster.Pending || r.Warned != 0 {
 		t.Errorf("recipient = %+v, want pending and not warned", r)
 	}
 	// By this clock the upload and the history have expired. The sweep runs every second.

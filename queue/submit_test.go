@@ -11,9 +11,13 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/group/fold"
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -47,10 +51,10 @@ func TestAnUnknownOutcomeThatCommittedIsASuccess(t *testing.T) {
 	h.awaitLeader()
 	var lost atomic.Int32
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			results, err := next()
 			if has(e, event.KindAccepted) && lost.Add(1) <= 2 {
-				return nil, cluster.ErrUnknownOutcome
+				return nil, group.ErrUnknownOutcome
 			}
 			return results, err
 		}
@@ -73,15 +77,15 @@ func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
 	h.awaitLeader()
 	var late []byte
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			if has(e, event.KindAccepted) {
 				late = event.Encode(e)
-				return nil, cluster.ErrUnknownOutcome
+				return nil, group.ErrUnknownOutcome
 			}
 			return next()
 		}
 	})
-	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrCommitUnknown) {
+	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, intake.ErrCommitUnknown) {
 		t.Fatalf("err = %v, want ErrUnsettled", err)
 	}
 	h.faults.set(func() { h.faults.propose = nil })
@@ -103,12 +107,12 @@ func TestAnAbandonedMessageThatWasAcceptedIsASuccess(t *testing.T) {
 	h.awaitLeader()
 	var abandoning atomic.Bool
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			results, err := next()
 			if has(e, event.KindAbandoned) {
 				abandoning.Store(true)
 			} else if !abandoning.Load() {
-				return nil, cluster.ErrUnknownOutcome
+				return nil, group.ErrUnknownOutcome
 			}
 			return results, err
 		}
@@ -125,11 +129,11 @@ func TestPersistentUnknownOutcomeReturnsErrUnsettled(t *testing.T) {
 	h := open(t, 1, Options{SubmitWait: 100 * time.Millisecond})
 	h.awaitLeader()
 	h.faults.set(func() {
-		h.faults.propose = func(uint16, event.Entry, func() ([]cluster.Result, error)) ([]cluster.Result, error) {
-			return nil, cluster.ErrUnknownOutcome
+		h.faults.propose = func(uint16, event.Entry, func() ([]fold.Result, error)) ([]fold.Result, error) {
+			return nil, group.ErrUnknownOutcome
 		}
 	})
-	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrCommitUnknown) {
+	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, intake.ErrCommitUnknown) {
 		t.Errorf("trySubmit() = %v, want ErrUnsettled", err)
 	}
 }
@@ -143,19 +147,19 @@ func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 		var lost atomic.Bool
 		lost.Store(true)
 		h.faults.set(func() {
-			h.faults.propose = func(_ uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+			h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 				if lost.Load() && committed && has(e, event.KindAccepted) {
 					if _, err := next(); err != nil {
 						t.Error(err)
 					}
 				}
 				if lost.Load() {
-					return nil, cluster.ErrUnknownOutcome
+					return nil, group.ErrUnknownOutcome
 				}
 				return next()
 			}
 		})
-		if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrCommitUnknown) {
+		if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, intake.ErrCommitUnknown) {
 			t.Fatalf("trySubmit() = %v, want ErrUnsettled", err)
 		}
 		if rows := o.Due(state.DueRow{}, time.Now(), 10); len(rows) != 0 {
@@ -177,9 +181,9 @@ func TestSubmissionAvoidsLeaderlessShard(t *testing.T) {
 	h.awaitLeader()
 	h.awaitLeader()
 	h.faults.set(func() {
-		h.faults.propose = func(shard uint16, _ event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(shard uint16, _ event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			if shard == 1 {
-				return nil, cluster.ErrNotLeader
+				return nil, group.ErrNotLeader
 			}
 			return next()
 		}
@@ -198,21 +202,21 @@ func TestSubmissionAvoidsLeaderlessShard(t *testing.T) {
 // A large message switches shards during the upload and arrives intact.
 func TestLargeMessageSwitchesShardMidUpload(t *testing.T) {
 	h := open(t, 2, Options{})
-	leaders := map[uint16]*Leader{}
+	leaders := map[uint16]*office.Leader{}
 	for range 2 {
 		o := h.awaitLeader()
 		leaders[o.Shard()] = o
 	}
 	var parts atomic.Int32
 	h.faults.set(func() {
-		h.faults.propose = func(shard uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error) {
+		h.faults.propose = func(shard uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
 			if has(e, event.KindBodyPart) && parts.Add(1) > 2 && shard == 1 {
-				return nil, cluster.ErrUnknownOutcome
+				return nil, group.ErrUnknownOutcome
 			}
 			return next()
 		}
 	})
-	h.faults.set(func() { h.faults.accepting = map[uint16]error{2: cluster.ErrNotLeader} })
+	h.faults.set(func() { h.faults.accepting = map[uint16]error{2: group.ErrNotLeader} })
 	u, err := h.Begin(t.Context(), received)
 	if err != nil {
 		t.Fatal(err)
@@ -274,10 +278,10 @@ func TestSubmissionFailsWithoutUsableShard(t *testing.T) {
 		accepting map[uint16]error
 		want      error
 	}{
-		{"no leader", map[uint16]error{1: cluster.ErrNotLeader, 2: cluster.ErrNotLeader}, ErrUnavailable},
-		{"all full", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrDiskFull}, ErrDiskFull},
-		{"one full, one without leader", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrNotLeader}, ErrUnavailable},
-		{"one full, one retires", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrShardRetiring}, ErrDiskFull},
+		{"no leader", map[uint16]error{1: group.ErrNotLeader, 2: group.ErrNotLeader}, intake.ErrUnavailable},
+		{"all full", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrDiskFull}, intake.ErrDiskFull},
+		{"one full, one without leader", map[uint16]error{1: cluster.ErrDiskFull, 2: group.ErrNotLeader}, intake.ErrUnavailable},
+		{"one full, one retires", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrShardRetiring}, intake.ErrDiskFull},
 		{"one full", map[uint16]error{1: cluster.ErrDiskFull}, nil},
 	} {
 		h.faults.set(func() { h.faults.accepting = c.accepting })
@@ -301,12 +305,12 @@ func TestSubmissionWithoutLeaderFailsWithinTwoSeconds(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.faults.set(func() {
-			h.faults.propose = func(uint16, event.Entry, func() ([]cluster.Result, error)) ([]cluster.Result, error) {
-				return nil, cluster.ErrNotLeader
+			h.faults.propose = func(uint16, event.Entry, func() ([]fold.Result, error)) ([]fold.Result, error) {
+				return nil, group.ErrNotLeader
 			}
 		})
 		start := time.Now()
-		if _, err := u.Commit(submission("a@b.example")); !errors.Is(err, ErrUnavailable) {
+		if _, err := u.Commit(submission("a@b.example")); !errors.Is(err, intake.ErrUnavailable) {
 			t.Errorf("Commit() = %v, want ErrUnavailable", err)
 		}
 		if elapsed := time.Since(start); elapsed > 2*time.Second {
@@ -343,9 +347,9 @@ func (r random) Read(b []byte) (int, error) {
 func TestWriteFailsAfterCommitOrAbort(t *testing.T) {
 	h := open(t, 1, Options{})
 	h.awaitLeader()
-	for _, end := range []func(u *Upload){
-		func(u *Upload) { u.Abort() },
-		func(u *Upload) {
+	for _, end := range []func(u *intake.Upload){
+		func(u *intake.Upload) { u.Abort() },
+		func(u *intake.Upload) {
 			if _, err := u.Commit(submission("a@b.example")); err != nil {
 				t.Error(err)
 			}

@@ -7,7 +7,9 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/state"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
+	"quorumta/queue/state/roster"
 )
 
 // Per-recipient policy actions and holds survive a failover.
@@ -23,7 +25,7 @@ func TestRecipientActionsSurviveFailover(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			id, err = u.Commit(queue.Submission{
+			id, err = u.Commit(intake.Submission{
 				Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a"), to("b")}},
 				Treatments: []event.PolicyAction{
 					{Rule: "junk", Handling: mail.Handling{Vars: mail.Vars{{Name: "folder", Text: "junk"}}}},
@@ -37,10 +39,10 @@ func TestRecipientActionsSurviveFailover(t *testing.T) {
 		w.kill(dead.name)
 		o, successor := w.awaitLeader(1, dead.name)
 		m, ok := o.Message(id)
-		if !ok || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held {
+		if !ok || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != roster.Held {
 			t.Fatalf("Message() after failover = %+v, want folder=junk for recipient 0 and recipient 1 held", m)
 		}
-		if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, queue.ErrStale) {
+		if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, office.ErrStale) {
 			t.Errorf("Claim() of a held recipient = %v, want ErrStale", err)
 		}
 		if err := successor.queue.Operate(t.Context(), queue.ActionRelease, id, "op", ""); err != nil {

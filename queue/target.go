@@ -7,17 +7,9 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
-)
-
-// Target is a queued message, and the recipients that an action is about.
-type Target = query.Target
-
-// Condition is a compiled filter expression, and RecipientCounts its view of the whole message.
-type (
-	Condition       = query.Condition
-	RecipientCounts = query.RecipientCounts
 )
 
 // ErrUnlocated means that an action on the mail for a next hop has finished, but could not test all recipients.
@@ -29,38 +21,38 @@ func (q *Queue) AllowsRecipientActions() bool { return q.o.Level() >= event.Reci
 
 // TargetOf returns the recipients of a message that pass the filters and the scope of s. Its errors are those of
 // Queued.
-func (q *Queue) TargetOf(ctx context.Context, id mail.MessageID, s Selection) (Target, error) {
+func (q *Queue) TargetOf(ctx context.Context, id mail.MessageID, s query.Selection) (query.Target, error) {
 	selector, err := q.queries.NewRecipientSelector(s)
 	if err != nil {
-		return Target{}, err
+		return query.Target{}, err
 	}
 	m, err := q.Queued(ctx, id)
 	if err != nil {
-		return Target{}, err
+		return query.Target{}, err
 	}
 	var history []state.Record
 	if selector.NeedsHistory() {
 		history, err = q.currentHistory(ctx, id)
 		if err != nil {
-			return Target{}, err
+			return query.Target{}, err
 		}
 	}
 	t := selector.Select(m, history, q.clock.Now())
 	if t.Message == nil {
-		return t, fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
+		return t, fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
 	}
 	return t, nil
 }
 
 // EachTarget is like EachSelected, but also passes the selected recipients of each message. If nothing else has
 // failed, it returns ErrUnlocated if the selection may have missed mail.
-func (q *Queue) EachTarget(ctx context.Context, s Selection, f func(shard uint16, page []Target) error) error {
+func (q *Queue) EachTarget(ctx context.Context, s query.Selection, f func(shard uint16, page []query.Target) error) error {
 	selector, err := q.queries.NewRecipientSelector(s)
 	if err != nil {
 		return err
 	}
 	unlocated, err := q.eachSelected(ctx, s, func(shard uint16, page []*state.Message) (err error) {
-		var targets []Target
+		var targets []query.Target
 		for _, m := range page {
 			var history []state.Record
 			if len(m.Recipients) > 1 && selector.NeedsHistory() {

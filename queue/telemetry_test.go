@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -91,7 +92,7 @@ func TestContentIsServedToOtherNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.serveContent(t.Context(), request); !errors.Is(err, ErrNotFound) {
+	if _, err := h.serveContent(t.Context(), request); !errors.Is(err, office.ErrNotFound) {
 		t.Errorf("serveContent() for a missing part = %v, want ErrNotFound", err)
 	}
 	if _, err := h.serveContent(t.Context(), []byte("{")); err == nil {

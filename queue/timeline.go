@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -74,7 +75,7 @@ func (s *shard) updateTimeline(e event.Event) {
 // recentSkew returns the largest amount by which the timestamps of the led shards are ahead. It
 // ignores errors that were detected more than a day ago: catching up needs no operator, and can
 // take much longer than an alert should last.
-func (q *Queue) recentSkew(leaders []*Leader, now time.Time) (skew time.Duration) {
+func (q *Queue) recentSkew(leaders []*office.Leader, now time.Time) (skew time.Duration) {
 	for _, o := range leaders {
 		timeline := q.shards.timeline(o.Shard())
 		if at, _ := timeline.Corrected(); now.Sub(at) < 24*time.Hour {

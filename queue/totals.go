@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/totals"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -17,7 +18,7 @@ const archiveInterval = 5 * time.Second
 // MonthlyTotals returns the cluster's totals of one month. It returns ErrTooNew until the upgrade is finished.
 func (q *Queue) MonthlyTotals(ctx context.Context, query totals.Query) (totals.Summary, error) {
 	if len(q.members.Shards()) > 0 && q.o.Level() < event.TotalsVersion {
-		return totals.Summary{}, ErrTooNew
+		return totals.Summary{}, office.ErrTooNew
 	}
 	return q.queries.MonthlyTotals(ctx, query)
 }
@@ -26,7 +27,7 @@ func (q *Queue) MonthlyTotals(ctx context.Context, query totals.Query) (totals.S
 // deleted before that has succeeded. Only the first of consecutive failures is logged.
 func (q *Queue) archiveTotalsLoop(ctx context.Context, shard uint16) {
 	failing := false
-	for clock.Pause(ctx, archiveInterval) {
+	for ctxtime.Sleep(ctx, archiveInterval) {
 		if s, ok := q.node.Map().Shard(shard); !ok || !s.Retiring {
 			continue
 		}

@@ -12,12 +12,9 @@ import (
 	"quorumta/queue/office"
 )
 
-// TraceAge is how long work on a message stays in the trace that accepted it.
-const TraceAge = office.TraceAge
-
 // proposeForwarded proposes groups that another node has forwarded. If that node is tracing them, it records
 // the leader's part. Parts of large messages are not traced, since there can be hundreds.
-func (ss *shards) proposeForwarded(ctx context.Context, o *Leader, from string, groups []event.Group) []batch.Verdict {
+func (ss *shards) proposeForwarded(ctx context.Context, o *office.Leader, from string, groups []event.Group) []batch.Verdict {
 	events := groups[0].Events
 	if !trace.SpanContextFromContext(ctx).IsSampled() || len(events) == 0 || events[0].Kind() == event.KindBodyPart {
 		return o.Propose(ctx, groups)

@@ -14,8 +14,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // Each follower's part of a commit appears in the message's trace, but only if that is sampled.
@@ -40,7 +40,7 @@ func TestFollowersAreInTheTrace(t *testing.T) {
 			if _, err := u.Write(make([]byte, 1<<20)); err != nil { // the parts create no spans
 				t.Fatal(err)
 			}
-			if _, err := u.Commit(queue.Submission{Envelope: mail.Envelope{
+			if _, err := u.Commit(intake.Submission{Envelope: mail.Envelope{
 				From: mail.Address{Local: "a", Domain: "b.example"}, Recipients: []mail.Recipient{{Address: mail.Address{Local: "c", Domain: "d.example"}}},
 			}}); err != nil {
 				t.Fatal(err)
@@ -141,7 +141,7 @@ func TestTakeoverIsInTheTrace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		id, err := u.Commit(queue.Submission{
+		id, err := u.Commit(intake.Submission{
 			Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "c", Domain: "d.example"}}}},
 			Trace:    event.Trace{TraceID: accepting.TraceID(), SpanID: accepting.SpanID(), Flags: 1}, Inputs: "size=1",
 		})

@@ -10,6 +10,8 @@ import (
 	"quorumta/internal/test/sim"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -116,17 +118,17 @@ func TestOperationsFailSoonWithoutQuorum(t *testing.T) {
 		w.kill("n2")
 		w.kill("n3")
 		q := w.nodes["n1"].queue
-		retryAll := func(s queue.Selection) error {
+		retryAll := func(s query.Selection) error {
 			_, err := q.OperateAll(t.Context(), queue.ActionRetry, s, "op", "")
 			return err
 		}
 		for i, operate := range []func() error{
-			func() error { return retryAll(queue.Selection{}) },
-			func() error { return retryAll(queue.Selection{Domain: "none.example"}) },
+			func() error { return retryAll(query.Selection{}) },
+			func() error { return retryAll(query.Selection{Domain: "none.example"}) },
 			func() error { return q.Operate(t.Context(), queue.ActionHold, id, "op", "") },
 		} {
 			start := time.Now()
-			if err := operate(); !errors.Is(err, queue.ErrUnavailable) || time.Since(start) > 15*time.Second {
+			if err := operate(); !errors.Is(err, intake.ErrUnavailable) || time.Since(start) > 15*time.Second {
 				t.Errorf("operation %d = %v after %v of virtual time, want ErrUnavailable within 15s", i, err, time.Since(start))
 			}
 		}

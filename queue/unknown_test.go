@@ -5,21 +5,23 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 )
 
 // An operation that was proposed as the quorum was lost may still take effect, unlike a later one.
 func TestOperationWithUnknownOutcomeSaysSo(t *testing.T) {
-	added := queue.EditRequest{Add: []mail.Address{{Local: "x", Domain: "b.example"}}}
+	added := edit.Request{Add: []mail.Address{{Local: "x", Domain: "b.example"}}}
 	for name, operate := range map[string]func(*testing.T, *queue.Queue, mail.MessageID) error{
 		"remove": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {
 			return q.Operate(t.Context(), queue.ActionRemove, id, "op", "")
 		},
 		"remove all": func(t *testing.T, q *queue.Queue, _ mail.MessageID) error {
-			_, err := q.OperateAll(t.Context(), queue.ActionRemove, queue.Selection{}, "op", "")
+			_, err := q.OperateAll(t.Context(), queue.ActionRemove, query.Selection{}, "op", "")
 			return err
 		},
 		"bounce": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {
@@ -40,10 +42,10 @@ func TestOperationWithUnknownOutcomeSaysSo(t *testing.T) {
 						w.net.Partition(m.name, name)
 					}
 				}
-				if err := operate(t, m.queue, id); !errors.Is(err, cluster.ErrUnknownOutcome) {
+				if err := operate(t, m.queue, id); !errors.Is(err, group.ErrUnknownOutcome) {
 					t.Errorf("as the quorum is lost: %v, want ErrUnknownOutcome", err)
 				}
-				if err := operate(t, m.queue, id); err == nil || errors.Is(err, cluster.ErrUnknownOutcome) {
+				if err := operate(t, m.queue, id); err == nil || errors.Is(err, group.ErrUnknownOutcome) {
 					t.Errorf("without a quorum: %v, want a definite failure", err)
 				}
 				if as, err := m.queue.ImportID(t.Context(), id); err == nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group/fold"
 	"quorumta/mail"
 	"quorumta/queue/feed"
 	"quorumta/queue/office"
@@ -84,7 +85,7 @@ type lazyView struct {
 	node         *cluster.Node
 	shard        uint16
 	timeline     state.Timeline
-	view         cluster.View
+	view         fold.View
 	done         func()
 	// err is the error from opening the snapshot. If it is set, the view is empty.
 	err error

@@ -21,6 +21,9 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -50,7 +53,7 @@ type member struct {
 	ended sync.WaitGroup
 
 	mu      sync.Mutex
-	leaders map[uint16]*queue.Leader
+	leaders map[uint16]*office.Leader
 }
 
 // inWorld runs f with three nodes and three shards.
@@ -117,7 +120,7 @@ func (w *world) start(name string) {
 		w.t.Fatal(err)
 	}
 	log := slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("on", name)
-	m := &member{name: name, node: node, disk: disk, leaders: map[uint16]*queue.Leader{}}
+	m := &member{name: name, node: node, disk: disk, leaders: map[uint16]*office.Leader{}}
 	options := queue.Options{Log: log, SpoolDir: w.t.TempDir(), SubmitWait: w.wait, Tracer: o.Tracer}
 	if w.onRecords != nil {
 		options.Tell = func(records []state.Record, _ []mail.MessageID) { w.onRecords(name, records) }
@@ -139,7 +142,7 @@ func (w *world) start(name string) {
 }
 
 // trackLeader registers an active leader until its leadership ends.
-func (m *member) trackLeader(ctx context.Context, o *queue.Leader) {
+func (m *member) trackLeader(ctx context.Context, o *office.Leader) {
 	m.mu.Lock()
 	m.leaders[o.Shard()] = o
 	m.mu.Unlock()
@@ -165,9 +168,9 @@ func (w *world) running() []string {
 }
 
 // awaitLeader waits for the shard to have an active leader on a node that is not in except.
-func (w *world) awaitLeader(shard uint16, except ...string) (*queue.Leader, *member) {
+func (w *world) awaitLeader(shard uint16, except ...string) (*office.Leader, *member) {
 	w.t.Helper()
-	var leader *queue.Leader
+	var leader *office.Leader
 	var holder *member
 	w.within(30*time.Second, fmt.Sprintf("shard %d has a leader", shard), func() bool {
 		for _, name := range w.running() {
@@ -228,7 +231,7 @@ func (w *world) trySubmit(m *member, size int) (mail.MessageID, error) {
 		u.Abort()
 		return "", err
 	}
-	return u.Commit(queue.Submission{Envelope: mail.Envelope{
+	return u.Commit(intake.Submission{Envelope: mail.Envelope{
 		From:       mail.Address{Local: "from", Domain: "a.example"},
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "to", Domain: "b.example"}}},
 	}})
@@ -247,7 +250,7 @@ func (w *world) kinds(m *member, id mail.MessageID) []event.Kind {
 	return kinds
 }
 
-func delivered(c queue.Claim) queue.Outcome {
+func delivered(c office.Claim) queue.Outcome {
 	return queue.Outcome{ID: c.ID, Events: []event.Event{
 		&event.Delivered{Recipients: c.Recipients, Attempt: event.Attempt{Number: c.Number}}}}
 }
@@ -285,7 +288,7 @@ func TestSubmittingThroughANodeThatLeadsNothing(t *testing.T) {
 		if n, err := m.queue.Count(t.Context()); err != nil || n.Total != 2 || n.Held != 2 {
 			t.Errorf("Count() = %+v, %v, want 2 messages, both held", n, err)
 		}
-		page, err := m.queue.List(t.Context(), queue.Selection{State: "held"}, "", 10)
+		page, err := m.queue.List(t.Context(), query.Selection{State: "held"}, "", 10)
 		if err != nil || len(page.Messages) != 2 || len(page.Stale) != 0 {
 			t.Errorf("List(held) = %+v, %v, want 2 messages and no stale shards", page, err)
 		}
@@ -394,7 +397,7 @@ func TestPartitionedLeaderDoesNotEndData(t *testing.T) {
 			}
 		}
 		successor, m := w.awaitLeader(3, old.name)
-		if err := o.MaySend(held); !errors.Is(err, queue.ErrLeadershipLost) {
+		if err := o.MaySend(held); !errors.Is(err, office.ErrLeadershipLost) {
 			t.Errorf("err = %v, want ErrLeadershipLost", err)
 		}
 		w.within(5*time.Second, "both are in doubt", func() bool {
@@ -426,13 +429,13 @@ func TestNothingIsAcceptedWithoutQuorum(t *testing.T) {
 		time.Sleep(2 * time.Second) // virtual time
 		start := time.Now()
 		m := w.nodes["n1"]
-		if _, err := w.trySubmit(m, 10); !errors.Is(err, queue.ErrUnavailable) {
+		if _, err := w.trySubmit(m, 10); !errors.Is(err, intake.ErrUnavailable) {
 			t.Errorf("trySubmit() = %v, want ErrUnavailable", err)
 		}
 		if elapsed := time.Since(start); elapsed > 2*time.Second {
 			t.Errorf("trySubmit() took %v, want at most 2s", elapsed)
 		}
-		page, err := m.queue.List(t.Context(), queue.Selection{}, "", 10)
+		page, err := m.queue.List(t.Context(), query.Selection{}, "", 10)
 		if err != nil || len(page.Messages) != 1 || len(page.Stale) != 3 {
 			t.Errorf("List() = %d messages, stale %v, %v, want 1 message and 3 stale shards", len(page.Messages), page.Stale, err)
 		}
@@ -493,7 +496,7 @@ func TestNoNodeSendsMessageThatGot451(t *testing.T) {
 		w.net.Partition(others[0], others[1])
 		w.net.PartitionOneWay(others[0], m.name) // both receive the entry but cannot acknowledge it
 		w.net.PartitionOneWay(others[1], m.name)
-		if _, err := w.trySubmit(m, 10); !errors.Is(err, queue.ErrCommitUnknown) {
+		if _, err := w.trySubmit(m, 10); !errors.Is(err, intake.ErrCommitUnknown) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
 		w.net.Pause(m.name)

@@ -7,8 +7,8 @@ import (
 
 	"quorumta/internal/policy"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/state"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 )
@@ -50,7 +50,7 @@ func TestRulesNameTheApplication(t *testing.T) {
 		if got := h.accepted(id).Owner().String(); got != c.want {
 			t.Errorf("%+v: the message belongs to %s", c, got)
 		}
-		events, err := h.queue.ApplicationEvents(t.Context(), c.want, map[uint16]queue.ApplicationCursor{}, time.Time{}, 10)
+		events, err := h.queue.ApplicationEvents(t.Context(), c.want, map[uint16]state.ApplicationCursor{}, time.Time{}, 10)
 		if named := mail.ValidApplicationName(c.want); err != nil || (len(events) == 1) != named {
 			t.Errorf("%+v: %d events, %v; want one exactly if the application has a name", c, len(events), err)
 		}

@@ -8,7 +8,7 @@ import (
 	"quorumta/internal/policy/filter"
 	"quorumta/mail"
 	fields "quorumta/mail/header"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // Upload is a message that is being written to a Store. It must end with Commit or Abort.
@@ -16,7 +16,7 @@ type Upload interface {
 	io.Writer
 	// Content returns a reader for everything written so far.
 	Content() (io.Reader, error)
-	Commit(queue.Submission) (mail.MessageID, error)
+	Commit(intake.Submission) (mail.MessageID, error)
 	Abort()
 }
 

@@ -19,8 +19,8 @@ import (
 	"quorumta/internal/policy/rewrite"
 	"quorumta/internal/policy/submission"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/smtp/watch"
 )
 
@@ -189,13 +189,13 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 
 // prepareSubmission runs every step between the last byte of a message and its commit, and returns the
 // metadata to store with the content.
-func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *watch.Header) (queue.Submission, error) {
+func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *watch.Header) (intake.Submission, error) {
 	t.recorded.whole = true
 	t.recorded.size = t.size
 	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
 	t.envelope.TLSOptional = !t.envelope.RequireTLS && h.TLSOptional() && s.server.o.Store.MayWish()
 	if err := s.countActualSize(t); err != nil {
-		return queue.Submission{}, err
+		return intake.Submission{}, err
 	}
 	edits, err := s.inspectContent(t, upload)
 	if err == nil || err == errDiscarded {
@@ -205,7 +205,7 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 		err = s.dropSuppressed(t)
 	}
 	if err != nil {
-		return queue.Submission{}, err
+		return intake.Submission{}, err
 	}
 	headerID := cmp.Or(h.MessageID, addedMessageID(edits))
 	subject := h.Subject()
@@ -214,11 +214,11 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 		subject = ""
 		edits, err = t.embedSubjectChanges(upload, edits)
 		if err != nil {
-			return queue.Submission{}, s.stageFailure(stageContent, err)
+			return intake.Submission{}, s.stageFailure(stageContent, err)
 		}
 	}
 	above, below := t.splitTopEdits(edits)
-	submission := queue.Submission{
+	submission := intake.Submission{
 		Envelope: t.envelope,
 		Client:   s.client,
 		HeaderID: headerID,
@@ -237,13 +237,13 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 	submission.MoreOmitted = omitted.more
 	submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits)
 	if err != nil {
-		return queue.Submission{}, s.stageFailure(stageJournal, err)
+		return intake.Submission{}, s.stageFailure(stageJournal, err)
 	}
 	return submission, nil
 }
 
 // beginUpload starts the upload of a message and starts the filters whose conditions match.
-func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fingerprint, wait *outageWait) (*inboundStream, error) {
+func (s *session) beginUpload(t *transaction, head []byte, fingerprint *intake.Fingerprint, wait *outageWait) (*inboundStream, error) {
 	at := s.server.o.Now()
 	a := &inboundStream{Begin: func() (Upload, error) {
 		return s.beginStoring(t.trace.ctx, fingerprint, wait, func(id mail.MessageID) []byte {

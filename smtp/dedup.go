@@ -1,7 +1,7 @@
 package smtp
 
 import (
-	"quorumta/queue"
+	"quorumta/queue/intake"
 	"quorumta/smtp/caller"
 )
 
@@ -11,17 +11,17 @@ const deduplicateOff = "off"
 // fingerprint starts the fingerprint that identifies a message if the client resubmits it after losing our
 // reply. id is its Message-ID. It returns nil if the client's mail is not deduplicated. Authenticated clients
 // are keyed by login, since they may reconnect from another address.
-func (s *session) fingerprint(t *transaction, id string) *queue.Fingerprint {
+func (s *session) fingerprint(t *transaction, id string) *intake.Fingerprint {
 	once := s.port.Own.Once
 	switch token := s.conn.ExtraMailOptions().RetryToken; {
 	case s.state.app != nil:
 		return s.state.app.Fingerprint
 	case token != "":
-		return queue.RetryFingerprint(token, t.recorded.givenRecipients)
+		return intake.RetryFingerprint(token, t.recorded.givenRecipients)
 	case once == deduplicateOff || !s.port.isInNetwork(s.state.addr, once):
 		return nil
 	case s.client.Login != "":
-		return queue.NewFingerprint("login "+s.client.Login, &t.envelope, id)
+		return intake.NewFingerprint("login "+s.client.Login, &t.envelope, id)
 	}
-	return queue.NewFingerprint("client "+caller.Net(s.state.addr).String(), &t.envelope, id)
+	return intake.NewFingerprint("client "+caller.Net(s.state.addr).String(), &t.envelope, id)
 }

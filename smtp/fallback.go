@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // Fallback accepts the mail of the clients in ListenerOptions.FallbackQueue even if the Store cannot.
@@ -14,7 +14,7 @@ type Fallback interface {
 	// Ready returns nil if a message could be accepted without the Store. It does not block.
 	Ready() error
 	// Begin replaces Store.Begin for these clients.
-	Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error)
+	Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error)
 }
 
 // mayFallBack reports whether a client is entitled to the fallback queue.
@@ -29,23 +29,23 @@ func (p *port) refusesConnection(v *connState) bool {
 	if !v.server.IsValid() || !o.Unready() {
 		return false
 	}
-	return !p.mayFallBack(v) || errors.Is(o.Fallback.Ready(), queue.ErrUnavailable)
+	return !p.mayFallBack(v) || errors.Is(o.Fallback.Ready(), intake.ErrUnavailable)
 }
 
 // awaitStore waits until the client's mail can be accepted, and fails if it cannot.
 func (s *session) awaitStore(ctx context.Context) error {
 	o := &s.server.o
 	err := o.Store.Await(ctx)
-	if errors.Is(err, queue.ErrUnavailable) {
+	if errors.Is(err, intake.ErrUnavailable) {
 		w := s.newOutageWait("mail")
-		for errors.Is(err, queue.ErrUnavailable) && w.Wait(time.Time{}) {
+		for errors.Is(err, intake.ErrUnavailable) && w.Wait(time.Time{}) {
 			err = o.Store.Await(ctx)
 		}
 		w.finish()
 		w.addSpan(ctx)
 	}
 	if err == nil && o.AwaitPolicy != nil && !o.AwaitPolicy() {
-		err = queue.ErrUnavailable
+		err = intake.ErrUnavailable
 	}
 	if err == nil || !s.port.mayFallBack(s.state) {
 		return err
@@ -57,7 +57,7 @@ func (s *session) awaitStore(ctx context.Context) error {
 }
 
 // beginStoring starts the upload of a message of this client.
-func (s *session) beginStoring(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error) {
+func (s *session) beginStoring(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error) {
 	if s.port.mayFallBack(s.state) {
 		return s.server.o.Fallback.Begin(ctx, f, w, received)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"quorumta/mail/feedback"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/smtp/watch"
 )
 
@@ -40,7 +40,7 @@ func (s *session) recordFeedback(t *transaction, h *watch.Header, content func()
 	}
 	id, added, err := s.server.o.Queue.RecordFeedback(t.trace.ctx, report, s.client.IP)
 	switch {
-	case errors.Is(err, queue.ErrTooNew):
+	case errors.Is(err, office.ErrTooNew):
 		result = "upgrade_unfinished"
 	case err != nil:
 		return err

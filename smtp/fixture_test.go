@@ -22,6 +22,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 	"quorumta/smtp"
 )
@@ -32,7 +33,7 @@ type testServer struct {
 	queue   *queue.Queue
 	server  *smtp.Server
 	ended   chan error
-	leaders chan *queue.Leader
+	leaders chan *office.Leader
 	log     *logBuffer
 }
 
@@ -64,7 +65,7 @@ func open(t testing.TB, change func(*smtp.Options)) *testServer {
 // openAt is like open, with a queue at the given format version.
 func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *testServer {
 	t.Helper()
-	h := &testServer{t: t, ended: make(chan error, 1), leaders: make(chan *queue.Leader, 4), log: &logBuffer{}}
+	h := &testServer{t: t, ended: make(chan error, 1), leaders: make(chan *office.Leader, 4), log: &logBuffer{}}
 	h.openQueue(level)
 	o := smtp.Options{
 		Queue:     h.queue,
@@ -107,7 +108,7 @@ func (h *testServer) openQueue(level func() int) {
 	go func() { done <- node.Run(ctx) }()
 	go func() { done <- h.queue.Run(ctx) }()
 	go func() {
-		done <- h.queue.RunLeaders(ctx, func(ctx context.Context, o *queue.Leader) {
+		done <- h.queue.RunLeaders(ctx, func(ctx context.Context, o *office.Leader) {
 			h.leaders <- o
 			<-ctx.Done()
 		})

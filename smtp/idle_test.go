@@ -14,7 +14,7 @@ import (
 
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 	"quorumta/smtp"
 )
 
@@ -138,11 +138,11 @@ func (slowStore) Write(p []byte) (int, error) { return len(p), nil }
 func (slowStore) Content() (io.Reader, error) { return nil, io.ErrUnexpectedEOF }
 func (slowStore) Abort()                      {}
 
-func (s slowStore) Begin(context.Context, *queue.Fingerprint, queue.OutageWaiter, func(mail.MessageID) []byte) (smtp.Upload, error) {
+func (s slowStore) Begin(context.Context, *intake.Fingerprint, intake.OutageWaiter, func(mail.MessageID) []byte) (smtp.Upload, error) {
 	return s, nil
 }
 
-func (s slowStore) Commit(queue.Submission) (mail.MessageID, error) {
+func (s slowStore) Commit(intake.Submission) (mail.MessageID, error) {
 	s.waiting <- struct{}{}
 	<-s.test.Done()
 	return "", s.test.Err()

@@ -29,14 +29,12 @@ const (
 	inName      = "name"      // the client's name was looked up; "" if the record contains it
 	inTLS       = "tls"       // whether TLS was used; a rejection has no field for it
 	inUTF8      = "utf8"      // SMTPUTF8
-	inFrom      = policy.InputGivenSender
-	inCert      = policy.InputCertificate
-	inAuthors   = "authors" // the From headers
-	inAuthor    = "a"       // the only From address is the envelope sender that the client gave
-	inLogin     = "login"   // how the client authenticated
-	inVerdict   = "verdict" // a filter's name, verdict and reply, one per line
-	inField     = "h:"      // prefix of a header name; "" if absent, otherwise ":" and the value
-	inFilter    = "f:"      // prefix of a filter name; the score, a space and the finding
+	inAuthors   = "authors"   // the From headers
+	inAuthor    = "a"         // the only From address is the envelope sender that the client gave
+	inLogin     = "login"     // how the client authenticated
+	inVerdict   = "verdict"   // a filter's name, verdict and reply, one per line
+	inField     = "h:"        // prefix of a header name; "" if absent, otherwise ":" and the value
+	inFilter    = "f:"        // prefix of a filter name; the score, a space and the finding
 )
 
 // How many of the first and last lookup results of a transaction are stored: rejectionLookups with each rejected
@@ -82,7 +80,7 @@ func (s *session) collectInputs(lookups int) policy.Inputs {
 	in := s.state.inputs
 	t := s.tx
 	if s.certificate != "" {
-		in = in.With(inCert, s.certificate)
+		in = in.With(policy.InputCertificate, s.certificate)
 	}
 	if s.nameResolved {
 		in = in.With(inName, "")
@@ -121,7 +119,7 @@ func (s *session) acceptedInputs(t *transaction, withSubject bool) policy.Inputs
 		in = in.Without(subjectInputs...)
 	}
 	if t.originalSender != t.envelope.From {
-		in = in.WithAll(inFrom, t.originalSender.String())
+		in = in.WithAll(policy.InputGivenSender, t.originalSender.String())
 	}
 	if t.recorded.checkedSender != t.originalSender {
 		in = in.WithAll(policy.InputCheckedSender, t.recorded.checkedSender.String())

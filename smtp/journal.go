@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/mail"
 	fields "quorumta/mail/header"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 	"quorumta/smtp/rules"
 )
 
@@ -29,7 +29,7 @@ const routerHeaderLimit = 64 << 10
 
 // buildJournalReport returns the journal report for a fully received message, whose header is changed by
 // edits. It returns nil if no rule or router requests one (PROTOCOL 53).
-func (s *session) buildJournalReport(t *transaction, x *queue.Submission, upload Upload, edits []mail.HeaderEdit) (*queue.Journal, error) {
+func (s *session) buildJournalReport(t *transaction, x *intake.Submission, upload Upload, edits []mail.HeaderEdit) (*intake.Journal, error) {
 	var routers Routers
 	if t.policy.Looks.Routers != nil {
 		routers = t.policy.Looks.Routers()

@@ -14,7 +14,7 @@ import (
 	"quorumta/mail"
 	"quorumta/mail/encoded"
 	fields "quorumta/mail/header"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // journalLine is the number of bytes of a subject or Message-ID that a journal report quotes. They must fit on
@@ -36,7 +36,7 @@ type journalReport struct {
 	at         time.Time
 	archives   []mail.Address
 
-	message *queue.Submission
+	message *intake.Submission
 	header  fields.Header
 	// members holds the expansion of each recipient.
 	members [][]mail.Address
@@ -46,7 +46,7 @@ type journalReport struct {
 
 // build returns the report for the queue. Its sender is the postmaster, who gets the full report back if an
 // archive bounces it after a next hop accepted it.
-func (r *journalReport) build() *queue.Journal {
+func (r *journalReport) build() *intake.Journal {
 	e := mail.Envelope{From: r.postmaster.InASCII(), Return: mail.ReturnFull, EightBit: r.message.Envelope.EightBit}
 	e.UTF8 = !e.From.ASCII()
 	for _, a := range r.archives {
@@ -55,13 +55,13 @@ func (r *journalReport) build() *queue.Journal {
 		e.UTF8 = e.UTF8 || !a.ASCII()
 	}
 	e.EightBit = e.EightBit || e.UTF8
-	return &queue.Journal{Envelope: e, Subject: r.message.Subject, Frame: func(report, message mail.MessageID) queue.Frame {
+	return &intake.Journal{Envelope: e, Subject: r.message.Subject, Frame: func(report, message mail.MessageID) intake.Frame {
 		return r.frame(&e, report, message)
 	}}
 }
 
 // frame returns the parts of the report before and after the original message.
-func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) queue.Frame {
+func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) intake.Frame {
 	// The boundary is random, so no message can contain it.
 	boundary := "=_" + rand.Text()
 	id := "<" + string(report) + "@" + r.hostname + ">"
@@ -94,7 +94,7 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 	parts := mimeparts.Writer{Out: &b, Boundary: boundary}
 	writeTextPart(parts, r.envelopePart(subject, message))
 	parts.Part("message/rfc822", "Content-Transfer-Encoding: "+encoding)
-	return queue.Frame{HeaderID: id, Before: b.Bytes(), After: parts.End()}
+	return intake.Frame{HeaderID: id, Before: b.Bytes(), After: parts.End()}
 }
 
 // writeTextPart writes a text/plain part. It encodes only 8-bit text, because some archives do not decode the

@@ -23,7 +23,7 @@ const (
 )
 
 // outageWait lets one of our own clients wait for the queue at one step of its session, since many of them never retry.
-// It implements queue.OutageWaiter. Only the connection's goroutine uses it, and must call finish.
+// It implements intake.OutageWaiter. Only the connection's goroutine uses it, and must call finish.
 type outageWait struct {
 	port *port
 	conn *wire.Conn
@@ -73,13 +73,13 @@ func (w *outageWait) isTrusted(v *connState) bool {
 	return w.ownByLookup
 }
 
-// MayWait implements queue.OutageWaiter.
+// MayWait implements intake.OutageWaiter.
 func (w *outageWait) MayWait() bool {
 	_, limit := w.allowance()
 	return limit > 0 && w.port.server.hasRoomToWait()
 }
 
-// Wait implements queue.OutageWaiter. A zero deadline means none.
+// Wait implements intake.OutageWaiter. A zero deadline means none.
 func (w *outageWait) Wait(deadline time.Time) bool {
 	server := w.port.server
 	changed, limit := w.allowance()

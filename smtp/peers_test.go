@@ -14,7 +14,7 @@ import (
 
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/query"
 	"quorumta/smtp"
 	"quorumta/smtp/smtptest"
 )
@@ -94,7 +94,7 @@ func repliesTo(t *testing.T, reader metric.Reader, command string) (n int64) {
 func (h *testServer) await(n int) []mail.MessageID {
 	h.t.Helper()
 	testenv.WaitFor(h.t, time.Minute, "the messages to be queued", func() bool { return h.count() >= uint64(n) })
-	page, err := h.queue.List(h.t.Context(), queue.Selection{}, "", 100)
+	page, err := h.queue.List(h.t.Context(), query.Selection{}, "", 100)
 	if err != nil || len(page.Messages) != n {
 		h.t.Fatalf("listed %d messages, %v; want %d", len(page.Messages), err, n)
 	}

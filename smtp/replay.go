@@ -44,7 +44,7 @@ type Recorded struct {
 
 // Sender returns the envelope sender as the client gave it.
 func (r *Recorded) Sender() string {
-	if from, changed := r.Inputs.Get(inFrom); changed || r.From == "<>" {
+	if from, changed := r.Inputs.Get(policy.InputGivenSender); changed || r.From == "<>" {
 		return from
 	}
 	return r.From
@@ -64,7 +64,7 @@ func (r *Recorded) UTF8() bool {
 
 // Probe returns a record of the client and sender of r naming only the given recipient.
 func (r *Recorded) Probe(to string) Recorded {
-	return Recorded{At: r.At, Node: r.Node, Client: r.Client, Stage: "rcpt", From: r.Sender(), To: []string{to}, Inputs: r.storedInputs(inTLS, inCert, inUTF8)}
+	return Recorded{At: r.At, Node: r.Node, Client: r.Client, Stage: "rcpt", From: r.Sender(), To: []string{to}, Inputs: r.storedInputs(inTLS, policy.InputCertificate, inUTF8)}
 }
 
 // Anonymous returns a record with the recipients and the size of r, but another client address and sender, and no
@@ -302,7 +302,7 @@ func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
 	if value, _ := in.Get(inTLS); value == "true" {
 		tls = "TLS"
 	}
-	certificate, _ := in.Get(inCert)
+	certificate, _ := in.Get(policy.InputCertificate)
 	if s.port.TLS == TLSImplicit {
 		s.client.TLS = tls
 		s.certificate = certificate

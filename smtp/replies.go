@@ -7,7 +7,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // rejectCode identifies one of the server's fixed rejection replies.
@@ -56,7 +56,7 @@ func (r rejectCode) reply() *gosmtp.SMTPError { return &rejectReplies[r] }
 
 // queueReply returns the 4xx reply for a queue failure.
 func queueReply(err error) *gosmtp.SMTPError {
-	if errors.Is(err, queue.ErrDiskFull) {
+	if errors.Is(err, intake.ErrDiskFull) {
 		return diskFull.reply()
 	}
 	return unavailable.reply()

@@ -17,7 +17,7 @@ import (
 
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/query"
 	"quorumta/smtp"
 )
 
@@ -188,7 +188,7 @@ func TestGoSMTPAsClient(t *testing.T) {
 	if err := c.Quit(); err != nil {
 		t.Fatal(err)
 	}
-	page, err := h.queue.List(t.Context(), queue.Selection{}, "", 10)
+	page, err := h.queue.List(t.Context(), query.Selection{}, "", 10)
 	if err != nil || len(page.Messages) != 1 {
 		t.Fatalf("List() = %v, %v; want one message", page, err)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // Store receives accepted messages. A node uses its queue; test sessions use another implementation.
@@ -13,7 +14,7 @@ type Store interface {
 	Await(ctx context.Context) error
 	// Begin starts an upload. received builds the message's first header field. The fingerprint identifies a
 	// resubmission; nil disables deduplication. The upload outlasts an outage for as long as w waits.
-	Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error)
+	Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error)
 	// MayWish and MayEditHeader report whether all members support the optional ESMTP parameters and header
 	// edits, respectively.
 	MayWish() bool
@@ -24,7 +25,7 @@ type Store interface {
 type queueStore struct{ *queue.Queue }
 
 // Begin implements Store.
-func (s queueStore) Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error) {
+func (s queueStore) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error) {
 	u, err := s.BeginDeduplicated(ctx, f, w, received)
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	"quorumta/bench/sink"
 	"quorumta/bench/subject"
 	"quorumta/bench/work"
+	"quorumta/internal/system/ctxtime"
 )
 
 // maxOriginals is the maximum number of real messages from which a large queue is copied.
@@ -128,7 +129,7 @@ func (tb testbed) waitUntilIdle(ctx context.Context, c *subject.Cluster) error {
 	start := time.Now()
 	before, err := totalCPU(c)
 	for err == nil && time.Since(start) < idleTimeout {
-		if err = proc.Sleep(ctx, 2*time.Second); err != nil {
+		if err = ctxtime.Wait(ctx, 2*time.Second); err != nil {
 			break
 		}
 		var now time.Duration

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Election is a change of a shard's term, as observed from one node.
@@ -52,7 +53,7 @@ func watch(ctx context.Context, n *proc.Node) *watcher {
 	w := &watcher{stop: cancel, ended: make(chan struct{}), last: map[int]proc.Shard{}}
 	go func() {
 		defer close(w.ended)
-		for proc.Sleep(ctx, pollInterval) == nil {
+		for ctxtime.Wait(ctx, pollInterval) == nil {
 			var s proc.Status
 			if n.Query(ctx, &s, "cluster", "status") == nil {
 				w.observe(append(s.Shards, s.Control), time.Now())

@@ -13,11 +13,11 @@ import (
 	"quorumta/bench/inject"
 	"quorumta/bench/load"
 	"quorumta/bench/netns"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/subject"
 	"quorumta/bench/takeover"
 	"quorumta/bench/trial"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Options describes a scenario on a cluster of three zones with one node each. Clients use the first two; the
@@ -137,7 +137,7 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 		return r, err
 	}
 	r.startedAt = time.Now()
-	err = proc.Sleep(ctx, steadyDuration)
+	err = ctxtime.Wait(ctx, steadyDuration)
 	f := takeover.Fault{}
 	if err == nil && o.Strike != nil {
 		f, err = takeover.Of(ctx, z.trial, z.trial.Cluster.Nodes[0])
@@ -153,7 +153,7 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	}
 	r.equal = time.Now()
 	if err == nil {
-		err = proc.Sleep(ctx, steadyDuration)
+		err = ctxtime.Wait(ctx, steadyDuration)
 	}
 	stop()
 	r.ended = time.Now()
@@ -188,14 +188,14 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 // injectFault injects the fault, waits for o.For and heals it. Without a fault it only waits.
 func (o Options) injectFault(ctx context.Context, z *Zones) error {
 	if o.Strike == nil {
-		return proc.Sleep(ctx, o.For)
+		return ctxtime.Wait(ctx, o.For)
 	}
 	heal, err := o.Strike(z)
 	if err != nil {
 		return err
 	}
 	o.Say("the first zone is down")
-	err = proc.Sleep(ctx, o.For)
+	err = ctxtime.Wait(ctx, o.For)
 	err = errors.Join(err, heal(context.WithoutCancel(ctx)))
 	o.Say("the first zone is back")
 	return err

@@ -18,6 +18,7 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Command implements "bench limits".
@@ -107,7 +108,7 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 	}
 	start := time.Now()
 	for time.Since(start) < whole {
-		if err := proc.Sleep(ctx, c.Move); err != nil {
+		if err := ctxtime.Wait(ctx, c.Move); err != nil {
 			return r, err
 		}
 		if c.transferRandomLeader(ctx, t) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Known is a message in the history that searches can target.
@@ -55,7 +56,7 @@ func Ready(ctx context.Context, nodes []*proc.Node) error {
 			if f.Cursor == "" {
 				break
 			}
-			if err := proc.Sleep(ctx, time.Second); err != nil {
+			if err := ctxtime.Wait(ctx, time.Second); err != nil {
 				return err
 			}
 		}

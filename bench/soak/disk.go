@@ -14,6 +14,7 @@ import (
 	"quorumta/bench/load"
 	"quorumta/bench/proc"
 	"quorumta/bench/trial"
+	"quorumta/internal/system/ctxtime"
 )
 
 // The terms of the bound in docs/retention.md, "Disk usage".
@@ -94,7 +95,7 @@ func (r *Report) judgeDisk(ctx context.Context, o Options, t *trial.Trial) error
 		if d.Final <= d.FinalLimit || time.Since(drained) > reclaimTime {
 			break
 		}
-		if err := proc.Sleep(ctx, time.Second); err != nil {
+		if err := ctxtime.Wait(ctx, time.Second); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"quorumta/bench/measure"
 	"quorumta/bench/proc"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Size is a sample of one node's resource usage.
@@ -29,7 +30,7 @@ const sampleInterval = 5 * time.Second
 // sample collects samples until ctx is done. It skips nodes that are down or unresponsive.
 func sample(ctx context.Context, nodes []*proc.Node) Sizes {
 	var all Sizes
-	for proc.Sleep(ctx, sampleInterval) == nil {
+	for ctxtime.Wait(ctx, sampleInterval) == nil {
 		for _, n := range nodes {
 			memory, _, err := n.Memory()
 			if err != nil {

@@ -16,6 +16,7 @@ import (
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
 	"quorumta/bench/verdict"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Options configures Run.
@@ -226,7 +227,7 @@ func (o Options) runOutages(ctx context.Context, t *trial.Trial) ([]Act, error) 
 	start := time.Now()
 	var actions []Act
 	for _, next := range o.outages() {
-		if proc.Sleep(ctx, time.Until(start.Add(next.at))) != nil {
+		if ctxtime.Wait(ctx, time.Until(start.Add(next.at))) != nil {
 			break
 		}
 		n := t.Cluster.Nodes[next.node]
@@ -236,7 +237,7 @@ func (o Options) runOutages(ctx context.Context, t *trial.Trial) ([]Act, error) 
 		} else if err := n.Stop(context.WithoutCancel(ctx)); err != nil {
 			return actions, fmt.Errorf("stop %s: %w", n.Name, err)
 		}
-		_ = proc.Sleep(ctx, next.duration) // the node is needed for the verdict in any case
+		_ = ctxtime.Wait(ctx, next.duration) // the node is needed for the verdict in any case
 		if err := n.Start(); err != nil {
 			return actions, err
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/rpc"
 )
 
 // testCluster simulates nodes in virtual time. They can die, restart and be partitioned.
@@ -120,7 +121,7 @@ func (w *testCluster) call(ctx context.Context, from, node, method string, reque
 	case r == nil || unreachable:
 		return nil, wire.ErrUnreachable
 	case old:
-		return nil, wire.ErrNoMethod
+		return nil, rpc.ErrNoMethod
 	}
 	b, err := r.Handlers()[method](ctx, from, request)
 	if slow {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cluster/wire"
+	"quorumta/internal/system/rpc"
 )
 
 // Member is a node of the cluster.
@@ -106,7 +106,7 @@ func (c *Counters) refreshView() {
 
 // backOffMember excludes a member from the view for a while after a failed RPC.
 func (c *Counters) backOffMember(node string, err error) {
-	old := errors.Is(err, wire.ErrNoMethod)
+	old := errors.Is(err, rpc.ErrNoMethod)
 	c.mu.Lock()
 	x := c.backoffs[node]
 	now := time.Now()

@@ -6,10 +6,6 @@ import (
 	"quorumta/cluster/group/checkpoint"
 )
 
-// Digest is a replica's running digest immediately after a checkpoint entry. For a deep checkpoint it also has
-// the digest of the complete state.
-type Digest = checkpoint.Digest
-
 // Checkpoint proposes an entry at which every replica computes a digest of its state, and returns the
 // identifier to pass to DigestAt. This node must be the leader.
 func (g *Group) Checkpoint(ctx context.Context, id [16]byte, deep bool) ([]byte, error) {
@@ -25,6 +21,6 @@ func (g *Group) Checkpoint(ctx context.Context, id [16]byte, deep bool) ([]byte,
 }
 
 // DigestAt waits until this replica has applied the checkpoint, and returns its digest there.
-func (g *Group) DigestAt(ctx context.Context, checkpoint []byte) (Digest, error) {
+func (g *Group) DigestAt(ctx context.Context, checkpoint []byte) (checkpoint.Digest, error) {
 	return g.fsm.Digests.Wait(ctx, checkpoint)
 }

@@ -22,7 +22,7 @@ const manifestReadRate = 128 << 20
 type sharedSnapshots struct {
 	shard     uint16
 	state     *store.State
-	snapshots *store.Snapshots
+	snapshots *snapshot.Store
 	pins      *transfer.Pins
 }
 
@@ -32,7 +32,7 @@ var (
 )
 
 // newSharedSnapshots returns the transfer state for a shard. The caller must call Close.
-func newSharedSnapshots(shard uint16, state *store.State, snapshots *store.Snapshots) sharedSnapshots {
+func newSharedSnapshots(shard uint16, state *store.State, snapshots *snapshot.Store) sharedSnapshots {
 	return sharedSnapshots{shard, state, snapshots, transfer.NewPins()}
 }
 

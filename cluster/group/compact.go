@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/store"
+	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/transfer"
 )
 
@@ -52,7 +52,7 @@ func (g *Group) CompactLog() {
 	}
 	g.chunks.pins.ReleaseUpTo(g.o.Shard, needed)
 	err = errors.Join(g.deleteBefore(needed), g.fetcher.Discard(transfer.PinIdleTimeout, g.removeIncoming))
-	if err != nil && g.o.Failed() == nil && !errors.Is(err, store.ErrDropped) {
+	if err != nil && g.o.Failed() == nil && !errors.Is(err, raftlog.ErrDropped) {
 		g.o.Log.Warn("failed to compact the log; the next pass will retry", "shard", g.o.Shard, "err", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"quorumta/cluster/transport"
 	"quorumta/cluster/wire"
 	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/system/rpc"
 )
 
 // Replicas compare their histories when they open, periodically, and before a leader resumes sending (PROTOCOL
@@ -69,7 +70,7 @@ func (r *replica) compareBeforeSend(peer raft.ServerID) error {
 		return raft.ErrTransportShutdown
 	}
 	err := r.compareWith(r.closing, peer, true)
-	if refused := (*wire.CallError)(nil); errors.As(err, &refused) || errors.Is(err, wire.ErrNoMethod) {
+	if refused := (*wire.CallError)(nil); errors.As(err, &refused) || errors.Is(err, rpc.ErrNoMethod) {
 		r.g.observed.Extend(peer)
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/transport"
-	"quorumta/cluster/wire"
 	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/system/rpc"
 )
 
 // A leader can be elected while the lease of an earlier one is still valid. It commits entries at once, which
@@ -217,7 +217,7 @@ func (r *replica) requestPromises(ctx context.Context, voter raft.ServerID, term
 	ctx, cancel := context.WithTimeout(ctx, transport.Timeout)
 	defer cancel()
 	p, err := r.g.o.Promises(ctx, voter, term)
-	if errors.Is(err, wire.ErrNoMethod) {
+	if errors.Is(err, rpc.ErrNoMethod) {
 		return Promises{Final: true}, nil // while an older version is a member, no election is early
 	}
 	return p, err

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/checkpoint"
+	"quorumta/cluster/group/fold"
 	"quorumta/internal/test/sim"
 )
 
@@ -110,7 +111,7 @@ func TestRunningDigestCoversEntriesOrderAndResults(t *testing.T) {
 // refusing is a machine that returns a different result and writes nothing.
 type refusing struct{ testMachine }
 
-func (*refusing) Apply(View, Batch, Entry) []Result { return []Result{9} }
+func (*refusing) Apply(fold.View, fold.Batch, fold.Entry) []fold.Result { return []fold.Result{9} }
 
 // A panic discards its whole batch, and nothing is applied afterward.
 func TestPanicInApplyDiscardsItsBatch(t *testing.T) {

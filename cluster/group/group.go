@@ -21,6 +21,9 @@ import (
 	"quorumta/cluster/group/internal/history"
 	"quorumta/cluster/group/patience"
 	"quorumta/cluster/store"
+	"quorumta/cluster/store/mark"
+	"quorumta/cluster/store/raftlog"
+	"quorumta/cluster/store/snapshot"
 	"quorumta/cluster/wire"
 	"quorumta/internal/system/errmark"
 )
@@ -42,10 +45,10 @@ type Options struct {
 	Self raft.ServerID
 	// Entries, State, Snapshots and Mark are the shard's stores. Flush makes the state durable, and Failed
 	// returns the store's fatal error, or nil.
-	Entries   *store.Log
+	Entries   *raftlog.Log
 	State     *store.State
-	Snapshots *store.Snapshots
-	Mark      *store.Mark
+	Snapshots *snapshot.Store
+	Mark      *mark.Mark
 	Flush     func() error
 	Failed    func() error
 	// Machine is nil for a witness, which votes and stores recent log entries but applies nothing (PROTOCOL
@@ -80,7 +83,7 @@ type Options struct {
 	Promises func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)
 	Early    func() bool
 	// Heartbeat is Raft's heartbeat and election timeout, the minimum time that a follower waits for an
-	// unresponsive leader. A leader may request up to MaxHeartbeatTimeout (PROTOCOL 50) once Patient reports that
+	// unresponsive leader. A leader may request up to patience.MaxTimeout (PROTOCOL 50) once Patient reports that
 	// every member supports such requests.
 	Heartbeat, MostHeartbeat time.Duration
 	Patient                  func() bool
@@ -105,7 +108,7 @@ type Options struct {
 	// is skipped.
 	Skip func(index uint64) bool
 	// Poison saves an entry that panicked when applied, so that an operator can inspect it, and returns its
-	// location (see PoisonSaver). If it is nil, the entry is not saved.
+	// location (see poison.Saver). If it is nil, the entry is not saved.
 	Poison func(shard uint16, index uint64, data []byte) (place string, err error)
 	Log    *slog.Logger
 	Meter  metric.Meter

@@ -8,15 +8,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/group/fold"
 	"quorumta/cluster/group/internal/history"
 	"quorumta/cluster/group/journal"
 	"quorumta/cluster/transport"
 )
-
-// ErrDiverged means that the replica's entries contradict those of the others, as they do after disks have been
-// rolled back (PROTOCOL 63). It may hold the only copy of some messages, so it must be neither resumed nor
-// rebuilt.
-var ErrDiverged = history.ErrDiverged
 
 // errRolledBack means that the replica has fewer committed entries than it has acknowledged.
 var errRolledBack = errors.New("this node's disk has been rolled back")
@@ -129,7 +125,7 @@ func divergedFrom(peer raft.ServerID, conflict error) error {
 	return fmt.Errorf("%w, probably because disks were restored from snapshots (compared with %s, %w). It may hold the only copy of some messages. "+
 		`If several nodes were rolled back, follow "VM snapshots and file-level backups" in docs/backup.md. `+
 		"Otherwise stop the node, move its data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory",
-		ErrDiverged, peer, conflict)
+		fold.ErrDiverged, peer, conflict)
 }
 
 // rolledBack returns the reason for stopping a replica that a peer has seen with more entries than it has.
@@ -156,7 +152,7 @@ func (g *Group) disqualification() error {
 // metrics. It ignores other reasons for stopping.
 func (g *Group) reportDisqualified(reason error) {
 	switch {
-	case errors.Is(reason, ErrDiverged):
+	case errors.Is(reason, fold.ErrDiverged):
 		g.metrics.setDiverged(true)
 	case errors.Is(reason, errRolledBack):
 		g.metrics.setRolledBack(true)

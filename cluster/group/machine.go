@@ -6,18 +6,6 @@ import (
 	"quorumta/cluster/group/fold"
 )
 
-// Types used by a Machine, defined in package fold.
-type (
-	// View reads a shard's state.
-	View = fold.View
-	// Batch collects the effects of entries.
-	Batch = fold.Batch
-	// Entry is one committed log entry.
-	Entry = fold.Entry
-	// Result is the machine's verdict on one group of an entry.
-	Result = fold.Result
-)
-
 // Machine is a shard's replicated state machine.
 type Machine interface {
 	fold.Machine

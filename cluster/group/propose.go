@@ -19,7 +19,7 @@ const enqueueTimeout = 2 * time.Second
 // proposed nothing, if this node is not the active leader in term, and ErrUnknownOutcome if the entry may or
 // may not commit. The log takes ownership of data even on failure, so the caller must not modify it. If the
 // span in ctx is sampled, followers record child spans.
-func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result, error) {
+func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]fold.Result, error) {
 	if len(data) > MaxEntry {
 		return nil, fmt.Errorf("%w (it has %d bytes)", ErrTooLarge, len(data))
 	}

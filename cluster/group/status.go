@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/group/poison"
 )
 
 // Status is the state of a group as this node knows it.
@@ -48,7 +50,7 @@ func (g *Group) Status() Status {
 		if g.stopped != nil {
 			s.Stopped = g.stopped.Error()
 		}
-		if poison := (*PoisonError)(nil); errors.As(g.stopped, &poison) {
+		if poison := (*poison.Error)(nil); errors.As(g.stopped, &poison) {
 			s.Poison = poison.Index
 		}
 		return s

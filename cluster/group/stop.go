@@ -4,20 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"quorumta/cluster/group/poison"
 )
-
-// PoisonError reports that applying an entry panicked (PROTOCOL 22). Every replica stops at that entry until
-// it is skipped.
-type PoisonError = poison.Error
-
-// PoisonSaver returns a function for Options.Poison that saves entries in dir as SHARD-INDEX.bin.
-func PoisonSaver(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
-	return poison.Saver(fs, dir)
-}
 
 // waitForResume marks the replica as stopped, and blocks until Resume or Stop is called or ctx is done.
 func (g *Group) waitForResume(ctx context.Context, reason error) {
@@ -42,7 +29,7 @@ func (g *Group) waitForResume(ctx context.Context, reason error) {
 }
 
 // Err returns why the replica has stopped, or nil while it runs. After store.ErrDamaged the replica must be
-// rebuilt from the others. After a *PoisonError the entry must be skipped.
+// rebuilt from the others. After a *poison.Error the entry must be skipped.
 func (g *Group) Err() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

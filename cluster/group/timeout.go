@@ -13,9 +13,6 @@ import (
 	"quorumta/internal/system/errmark"
 )
 
-// MaxHeartbeatTimeout is the longest heartbeat timeout that a leader requests by default.
-const MaxHeartbeatTimeout = patience.MaxTimeout
-
 // unscaled is the argument to setTimeouts that selects the full heartbeat timeout.
 func unscaled(d time.Duration) time.Duration { return d }
 

@@ -43,7 +43,7 @@ func (g *Group) avoidsLeadership() bool { return g.neverLeads() || g.o.Passive()
 // stores only snapshot metadata.
 func (g *Group) snapshotStores() (fetch.Snapshots, fetch.Chunks) {
 	if g.isWitness() {
-		return metadataSnapshots{Snapshots: g.o.Snapshots}, noChunks{}
+		return metadataSnapshots{Store: g.o.Snapshots}, noChunks{}
 	}
 	return g.o.Snapshots, guardedChunks{g.chunks, g.lacksSpaceFor}
 }

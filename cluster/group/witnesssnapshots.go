@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/fetch"
-	"quorumta/cluster/store"
+	"quorumta/cluster/store/snapshot"
 	"quorumta/cluster/store/stream"
 	"quorumta/cluster/store/transfer"
 )
@@ -34,7 +34,7 @@ func refuseSnapshotSend(raft.ServerID, *raft.InstallSnapshotRequest, io.Reader) 
 }
 
 // metadataSnapshots is a witness's snapshot store. It keeps only the metadata of received snapshots.
-type metadataSnapshots struct{ *store.Snapshots }
+type metadataSnapshots struct{ *snapshot.Store }
 
 var (
 	_ fetch.Snapshots = metadataSnapshots{}
@@ -43,7 +43,7 @@ var (
 
 // Create implements raft.SnapshotStore.
 func (s metadataSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	to, err := s.Snapshots.Create(version, index, term, configuration, configurationIndex, trans)
+	to, err := s.Store.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/store/mark"
+	"quorumta/cluster/store/snapshot"
 	"quorumta/internal/test/testenv"
 )
 
@@ -104,7 +106,7 @@ func checkCrashed(t *testing.T, fs vfs.FS, first, last, flushed uint64) {
 	}
 }
 
-func markOf(t testing.TB, s *Store) *Mark {
+func markOf(t testing.TB, s *Store) *mark.Mark {
 	t.Helper()
 	m, err := s.Mark(1)
 	if err != nil {
@@ -137,7 +139,7 @@ func install(s *Store, b []byte) error {
 }
 
 // restoreReceived restores a pending snapshot, as a node does at startup.
-func restoreReceived(st *State, n *Snapshots) error {
+func restoreReceived(st *State, n *snapshot.Store) error {
 	id, _, _, ok := n.Received()
 	if !ok {
 		return nil

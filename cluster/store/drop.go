@@ -8,14 +8,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/rows"
 	"quorumta/cluster/store/snapshot"
 )
-
-// ErrDropped means that the shard was dropped while the caller still held its Log, State or Mark. The caller
-// must reopen them.
-var ErrDropped = raftlog.ErrDropped
 
 // Drop durably deletes a shard's log, votes, state, snapshots and mark. It works while other shards are
 // running, and on an unreadable shard. The shard's Raft group must have stopped. Its Log, State and Mark then

@@ -10,15 +10,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/store/mark"
+	"quorumta/cluster/store/raftlog"
+	"quorumta/cluster/store/snapshot"
 	"quorumta/internal/test/testenv"
 )
 
 // replica holds all parts of one shard.
 type replica struct {
-	log   *Log
+	log   *raftlog.Log
 	state *State
-	mark  *Mark
-	snaps *Snapshots
+	mark  *mark.Mark
+	snaps *snapshot.Store
 }
 
 func replicaOf(t testing.TB, s *Store, shard uint16) replica {
@@ -97,7 +100,7 @@ func TestDropLeavesTheOtherShards(t *testing.T) {
 		"vote":   old.log.SetUint64([]byte("CurrentTerm"), 4),
 		"raise":  old.state.RaiseApplied(50, 3),
 	} {
-		if !errors.Is(err, ErrDropped) {
+		if !errors.Is(err, raftlog.ErrDropped) {
 			t.Errorf("%s after Drop = %v, want ErrDropped", op, err)
 		}
 	}

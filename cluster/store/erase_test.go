@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/store/raftlog"
 	"quorumta/internal/test/testenv"
 )
 
@@ -57,7 +58,7 @@ func filesWith(t *testing.T, fs vfs.FS, dir string, markers ...[]byte) (found []
 // mailShard writes and deletes content in one shard as the queue does.
 type mailShard struct {
 	t       *testing.T
-	log     *Log
+	log     *raftlog.Log
 	state   *State
 	random  *rand.ChaCha8
 	last    uint64

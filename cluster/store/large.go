@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"quorumta/cluster/store/filesystem"
+	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/rows"
 )
 
@@ -52,7 +53,7 @@ type movePolicy struct {
 // shardData is the log and the state of a shard.
 type shardData struct {
 	id    uint16
-	log   *Log
+	log   *raftlog.Log
 	state *State
 }
 
@@ -131,7 +132,7 @@ func (s *Store) logsAreSparse(shards []shardData) bool {
 // evacuate removes all references to the bulk files up to the given one and returns the
 // bytes moved. It fails with rows.ErrInUse if it finds a value that it may not move.
 func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, moveRows, moveEntries bool) (total int64, err error) {
-	inFile := func(r Ref) bool { return rows.FileOf(r) <= file }
+	inFile := func(r rows.Ref) bool { return rows.FileOf(r) <= file }
 	for _, shard := range shards {
 		ref, found, err := shard.log.OldestRef()
 		switch {

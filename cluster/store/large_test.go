@@ -11,11 +11,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/rows"
 )
 
 // useEntry reads the entry at index and passes it to u.From, as the state machine does.
-func useEntry(t testing.TB, l *Log, u *Update, index uint64) *raft.Log {
+func useEntry(t testing.TB, l *raftlog.Log, u *Update, index uint64) *raft.Log {
 	t.Helper()
 	e := new(raft.Log)
 	if err := l.GetLog(index, e); err != nil {
@@ -43,7 +44,7 @@ func largeFiles(t testing.TB, s *Store) (names []string) {
 
 // mailbox appends and applies large messages, of which one in ten stays queued, and periodically compacts the
 // log.
-func mailbox(t testing.TB, s *Store, l *Log, st *State, from, to uint64) {
+func mailbox(t testing.TB, s *Store, l *raftlog.Log, st *State, from, to uint64) {
 	t.Helper()
 	for i := from; i <= to; i++ {
 		store(t, l, newEntry(i, 1, 100_000))

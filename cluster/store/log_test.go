@@ -13,11 +13,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/store/raftlog"
 	"quorumta/internal/test/testenv"
 )
 
 // check compares a log with what it should hold.
-func check(t testing.TB, l *Log, want map[uint64]*raft.Log) {
+func check(t testing.TB, l *raftlog.Log, want map[uint64]*raft.Log) {
 	t.Helper()
 	var first, last uint64
 	for i := range want {

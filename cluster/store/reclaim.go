@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"quorumta/cluster/store/raftlog"
 	"quorumta/internal/system/ctxtime"
 )
 
@@ -70,7 +71,7 @@ func (s *Store) Reclaim(ctx context.Context, o ReclaimOptions) {
 	}
 	for ctxtime.Sleep(ctx, ctxtime.UntilTick(reclaimTick)) {
 		err := r.runDuePass(ctx)
-		if err != nil && ctx.Err() == nil && s.Err() == nil && !errors.Is(err, ErrDropped) {
+		if err != nil && ctx.Err() == nil && s.Err() == nil && !errors.Is(err, raftlog.ErrDropped) {
 			s.o.Log.Warn("failed to reclaim disk space; the next pass will retry", "err", err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/rows"
 	"quorumta/cluster/store/stream"
 )
@@ -98,7 +99,7 @@ func (st *State) writePairs(in *stream.Reader) error {
 		b := batch
 		batch = nil
 		if st.dropped.Load() {
-			return errors.Join(ErrDropped, b.Close())
+			return errors.Join(raftlog.ErrDropped, b.Close())
 		}
 		return st.store.commit("restore the shard's data", b, pebble.NoSync)
 	}

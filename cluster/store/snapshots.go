@@ -10,13 +10,10 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-// Snapshots is one shard's raft.SnapshotStore.
-type Snapshots = snapshot.Store
-
 // Snapshots opens a shard's snapshot store and cleans up after a crash. It fails with snapshot.ErrLineage if
 // the state does not match its marker, and with ErrDamaged if a snapshot is damaged or missing. Any Snapshots
 // returned earlier for the shard must no longer be used.
-func (s *Store) Snapshots(shard uint16, state *State) (*Snapshots, error) {
+func (s *Store) Snapshots(shard uint16, state *State) (*snapshot.Store, error) {
 	n, err := s.openSnapshots(shard, state)
 	if err != nil {
 		return nil, err
@@ -32,7 +29,7 @@ func (s *Store) Snapshots(shard uint16, state *State) (*Snapshots, error) {
 }
 
 // openSnapshots opens a shard's snapshot store without checking it against the state.
-func (s *Store) openSnapshots(shard uint16, state *State) (*Snapshots, error) {
+func (s *Store) openSnapshots(shard uint16, state *State) (*snapshot.Store, error) {
 	n, err := snapshot.New(snapshot.Options{
 		Shard:  shard,
 		State:  state,

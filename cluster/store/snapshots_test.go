@@ -16,7 +16,7 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-func snapshotsOf(t testing.TB, s *Store) *Snapshots {
+func snapshotsOf(t testing.TB, s *Store) *snapshot.Store {
 	t.Helper()
 	n, err := s.Snapshots(1, stateOf(t, s))
 	if err != nil {
@@ -27,7 +27,7 @@ func snapshotsOf(t testing.TB, s *Store) *Snapshots {
 
 var configuration = raft.Configuration{Servers: []raft.Server{{ID: "n1-x", Address: "10.0.0.1:7900"}}}
 
-func create(t testing.TB, n *Snapshots, index uint64) raft.SnapshotSink {
+func create(t testing.TB, n *snapshot.Store, index uint64) raft.SnapshotSink {
 	t.Helper()
 	k, err := n.Create(1, index, 3, configuration, 1, nil)
 	if err != nil {
@@ -37,7 +37,7 @@ func create(t testing.TB, n *Snapshots, index uint64) raft.SnapshotSink {
 }
 
 // receive writes a snapshot's data in small pieces and closes the sink.
-func receive(t testing.TB, n *Snapshots, index uint64, b []byte) (string, error) {
+func receive(t testing.TB, n *snapshot.Store, index uint64, b []byte) (string, error) {
 	t.Helper()
 	k := create(t, n, index)
 	if _, err := io.CopyBuffer(k, struct{ io.Reader }{bytes.NewReader(b)}, make([]byte, 3000)); err != nil {
@@ -60,7 +60,7 @@ func files(t testing.TB, s *Store) string {
 	return strings.Join(kinds, " ")
 }
 
-func readAll(t testing.TB, n *Snapshots, id string) (*raft.SnapshotMeta, []byte) {
+func readAll(t testing.TB, n *snapshot.Store, id string) (*raft.SnapshotMeta, []byte) {
 	t.Helper()
 	meta, r, err := n.Open(id)
 	if err != nil {

@@ -92,7 +92,7 @@ type Store struct {
 	// These fields hold the logs and states that have been opened.
 	mu       sync.Mutex // guards states and logs
 	states   map[uint16]*State
-	logs     map[uint16]*Log
+	logs     map[uint16]*raftlog.Log
 	logCount atomic.Int64
 	// droppedDamage holds the damage records of shards dropped in this run. Pebble's background work may still
 	// hit those files for a short time.
@@ -100,7 +100,7 @@ type Store struct {
 }
 
 // openShard returns a shard's log and state, each nil unless it is open.
-func (s *Store) openShard(shard uint16) (*Log, *State) {
+func (s *Store) openShard(shard uint16) (*raftlog.Log, *State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.logs[shard], s.states[shard]
@@ -122,7 +122,7 @@ func Open(o Options) (*Store, error) {
 		o:    o,
 		dead: make(chan struct{}), handled: make(chan struct{}),
 		wedged: wedged, wedge: sync.OnceFunc(func() { close(wedged) }),
-		states: map[uint16]*State{}, logs: map[uint16]*Log{},
+		states: map[uint16]*State{}, logs: map[uint16]*raftlog.Log{},
 	}
 	for _, dir := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
 		if err := o.FS.MkdirAll(s.path(dir), 0o700); err != nil {
@@ -191,7 +191,7 @@ func (s *Store) FlushState() error {
 	}
 	s.mu.Unlock()
 	for st := range before {
-		if err := st.writeChanges(); err != nil && !errors.Is(err, ErrDropped) {
+		if err := st.writeChanges(); err != nil && !errors.Is(err, raftlog.ErrDropped) {
 			return err
 		}
 	}
@@ -292,12 +292,9 @@ func (s *Store) runCommitStep(op string, step func() error) (err error) {
 	return s.Err()
 }
 
-// Log is one shard's log, term and vote (package raftlog).
-type Log = raftlog.Log
-
 // Log opens a shard's log. It fails with ErrDamaged if Damaged does. All calls for one shard return the same
 // Log.
-func (s *Store) Log(shard uint16) (*Log, error) {
+func (s *Store) Log(shard uint16) (*raftlog.Log, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l := s.logs[shard]; l != nil {
@@ -325,12 +322,9 @@ func (s *Store) Log(shard uint16) (*Log, error) {
 	return l, nil
 }
 
-// Mark is one shard's high-water mark (package mark, PROTOCOL 7).
-type Mark = mark.Mark
-
 // Mark opens a shard's high-water mark. It fails with ErrDamaged if an existing mark is missing or unreadable,
 // and with ErrVoteLost if the log has lost a vote. All calls for one shard return the same Mark.
-func (s *Store) Mark(shard uint16) (*Mark, error) {
+func (s *Store) Mark(shard uint16) (*mark.Mark, error) {
 	l, err := s.Log(shard)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/store/raftlog"
 	"quorumta/internal/test/testenv"
 )
 
@@ -48,7 +49,7 @@ func mustClose(t testing.TB, s *Store) {
 	}
 }
 
-func logOf(t testing.TB, s *Store) *Log {
+func logOf(t testing.TB, s *Store) *raftlog.Log {
 	t.Helper()
 	l, err := s.Log(1)
 	if err != nil {
@@ -83,7 +84,7 @@ func entries(first, last, term uint64, size int) []*raft.Log {
 	return logs
 }
 
-func store(t testing.TB, l *Log, logs ...*raft.Log) {
+func store(t testing.TB, l *raftlog.Log, logs ...*raft.Log) {
 	t.Helper()
 	if err := l.StoreLogs(logs); err != nil {
 		t.Fatal(err)

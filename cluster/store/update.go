@@ -7,11 +7,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/rows"
 )
-
-// Ref locates the data of a log entry in a bulk file.
-type Ref = rows.Ref
 
 // Update is a batch of changes to a State, which reads its own writes. It is used by one goroutine and ends
 // with Commit or Discard.
@@ -40,7 +38,7 @@ func (st *State) Update() *Update {
 // From declares that subsequent values may be slices of data, the entry stored at the bulk file location at
 // (zero if none). Large slices are then stored by reference instead of being written again. data must not be
 // modified.
-func (u *Update) From(data []byte, at Ref) { u.data = &rows.Data{Bytes: data, At: at} }
+func (u *Update) From(data []byte, at rows.Ref) { u.data = &rows.Data{Bytes: data, At: at} }
 
 // Get returns the value of a key. The value may be retained but not modified.
 func (u *Update) Get(key []byte) ([]byte, bool) {
@@ -175,7 +173,7 @@ func (u *Update) end() {
 // advanceLocked replaces the state's head in memory. It is written to Pebble later.
 func (st *State) advanceLocked(h rows.Head) error {
 	if st.dropped.Load() {
-		return fmt.Errorf("shard %d: %w", st.shard, ErrDropped)
+		return fmt.Errorf("shard %d: %w", st.shard, raftlog.ErrDropped)
 	}
 	if err := st.store.Err(); err != nil {
 		return err
@@ -233,7 +231,7 @@ func (st *State) commitLocked(batch *pebble.Batch, h rows.Head) error {
 func (st *State) writeLocked(batch *pebble.Batch, h rows.Head) error {
 	defer st.writes.Start()()
 	if st.dropped.Load() {
-		return errors.Join(fmt.Errorf("shard %d: %w", st.shard, ErrDropped), batch.Close())
+		return errors.Join(fmt.Errorf("shard %d: %w", st.shard, raftlog.ErrDropped), batch.Close())
 	}
 	if err := h.Write(batch, st.shard); err != nil {
 		return errors.Join(st.store.fail(fmt.Errorf("error writing the shard's data: %w", err)), batch.Close())

@@ -37,9 +37,6 @@ const (
 var (
 	// ErrUnreachable means that the RPC got no response from a handler. The handler may have run.
 	ErrUnreachable = errors.New("node not reachable")
-	// ErrNoMethod means that the node lacks the method, perhaps because it runs an older version. The error
-	// also matches ErrUnreachable.
-	ErrNoMethod = rpc.ErrNoMethod
 	// ErrForeign means that the node does not recognize the caller as a member of its cluster. The error also
 	// matches ErrUnreachable.
 	ErrForeign = errors.New("this node is not recognized as a cluster member")
@@ -342,7 +339,7 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 		}
 		return nil, errmark.With(fmt.Errorf("%w: %w", ErrForeign, err), ErrUnreachable)
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		return nil, errmark.With(fmt.Errorf("%w (%w)", ErrNoMethod, err), ErrUnreachable)
+		return nil, errmark.With(fmt.Errorf("%w (%w)", rpc.ErrNoMethod, err), ErrUnreachable)
 	}
 	return nil, fmt.Errorf("%w: the %q request to %s failed: %w", ErrUnreachable, method, node, err)
 }
@@ -353,7 +350,7 @@ func (e *rpcEndpoint) callLocal(ctx context.Context, method string, request []by
 	h := e.handlers[method]
 	e.mu.Unlock()
 	if h == nil {
-		return nil, errmark.With(fmt.Errorf("%w (method %q)", ErrNoMethod, method), ErrUnreachable)
+		return nil, errmark.With(fmt.Errorf("%w (method %q)", rpc.ErrNoMethod, method), ErrUnreachable)
 	}
 	self := caller{name: nameOf(e.port.o.Self), id: e.port.o.Self}
 	resp, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)

@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/internal/test/certs"
 	"quorumta/internal/test/sim"
 )
@@ -124,7 +125,7 @@ func TestCallReturnsResultsAndErrors(t *testing.T) {
 			if _, err := a.Call(t.Context(), to, "echo", []byte("late")); !errors.As(err, &rpcErr) || !errors.Is(err, errLate) {
 				t.Errorf("Call() to %s = %v, want a CallError that matches errLate", to, err)
 			}
-			if _, err := a.Call(t.Context(), to, "none", nil); !errors.Is(err, ErrUnreachable) || !errors.Is(err, ErrNoMethod) {
+			if _, err := a.Call(t.Context(), to, "none", nil); !errors.Is(err, ErrUnreachable) || !errors.Is(err, rpc.ErrNoMethod) {
 				t.Errorf("Call() of an unknown method on %s = %v, want ErrUnreachable and ErrNoMethod", to, err)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/pod"
 	"quorumta/node"
 )
@@ -19,7 +20,7 @@ type checkCmd struct {
 }
 
 // Run validates the configuration and prints one line for each error.
-func (c *checkCmd) Run(ctx context.Context, s streams) error {
+func (c *checkCmd) Run(ctx context.Context, s console.Streams) error {
 	result, err := node.Check(ctx, node.CheckOptions{Path: c.Config, Node: c.Node, Force: c.Force, AllowDefects: c.Force, NoSecrets: c.NoSecrets}, s.Err)
 	if !c.NoSecrets {
 		for _, note := range node.UpgradeNotes(c.Config, c.Node) {
@@ -30,7 +31,7 @@ func (c *checkCmd) Run(ctx context.Context, s streams) error {
 		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, countOf(result.NewDefects, "defect"))
 	}
 	if errors.Is(err, node.ErrPrinted) || (err == nil && result.OpenAtFirstStart) {
-		return errReported
+		return console.ErrSaid
 	}
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ import (
 func runLine(t *testing.T, line string) (stdout, stderr string, status int) {
 	t.Helper()
 	var out, errs strings.Builder
-	status = run(t.Context(), strings.Fields(line), streams{Out: &out, Err: &errs})
+	status = run(t.Context(), strings.Fields(line), console.Streams{Out: &out, Err: &errs})
 	return out.String(), errs.String(), status
 }
 

@@ -33,6 +33,7 @@ import (
 	"quorumta/cmd/quorumta/messages"
 	"quorumta/cmd/quorumta/migrate"
 	"quorumta/cmd/quorumta/sites"
+	"quorumta/internal/system/version"
 	"quorumta/node/launch"
 )
 
@@ -83,9 +84,6 @@ type infoCommands struct {
 // exitNagiosUnknown is the exit status of a Nagios plugin that could not make its check.
 const exitNagiosUnknown = 3
 
-// streams holds a command's standard output and standard error.
-type streams = console.Streams
-
 func main() {
 	if called.By(os.Args[0]) {
 		os.Exit(called.Run(os.Args))
@@ -95,13 +93,13 @@ func main() {
 		launch.Again()
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	status := run(ctx, os.Args[1:], streams{Out: os.Stdout, Err: os.Stderr})
+	status := run(ctx, os.Args[1:], console.Streams{Out: os.Stdout, Err: os.Stderr})
 	stop()
 	os.Exit(status)
 }
 
 // run runs one command line and returns its exit status.
-func run(ctx context.Context, args []string, s streams) int {
+func run(ctx context.Context, args []string, s console.Streams) int {
 	var c cli
 	c.Setup.Init.Check = checkGenerated
 	s = s.ToTerminal()
@@ -109,7 +107,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		kong.Name("quorumta"),
 		kong.Description("A highly available SMTP relay with a replicated mail queue."),
 		manual.HelpFormat(),
-		kong.Vars{"version": "quorumta " + version()},
+		kong.Vars{"version": "quorumta " + version.String()},
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(decodeDuration)),
 		kong.Writers(s.Out, s.Err),
 		kong.BindTo(ctx, (*context.Context)(nil)),
@@ -133,7 +131,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		fmt.Fprintln(s.Err, "warning:", warning)
 	}
 	if err := k.Run(); err != nil {
-		if !errors.Is(err, errReported) {
+		if !errors.Is(err, console.ErrSaid) {
 			fmt.Fprintln(s.Err, "quorumta:", err)
 		}
 		return console.Status(err)
@@ -168,19 +166,10 @@ func commandFields(t reflect.Type) (names []string) {
 	return names
 }
 
-// errReported marks an error that has already been printed.
-var errReported = console.ErrSaid
-
-// usageError reports an invalid command line.
-type usageError = console.UsageError
-
 type versionCmd struct{}
 
 // Run prints the version.
-func (versionCmd) Run(s streams) error {
-	_, err := fmt.Fprintln(s.Out, "quorumta", version())
+func (versionCmd) Run(s console.Streams) error {
+	_, err := fmt.Fprintln(s.Out, "quorumta", version.String())
 	return err
 }
-
-// version returns the version of this binary.
-func version() string { return console.Version() }

@@ -29,7 +29,7 @@ func TestOfferedCommands(t *testing.T) {
 func TestOfferedStatuses(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[int]error{
-		0: nil, 1: errors.New("failed"), 2: usageError{Text: "no such flag"}, 75: fmt.Errorf("ask: %w", api.ErrNoQuorum),
+		0: nil, 1: errors.New("failed"), 2: console.UsageError{Text: "no such flag"}, 75: fmt.Errorf("ask: %w", api.ErrNoQuorum),
 	} {
 		if got := console.Status(err); got != want {
 			t.Errorf("Status(%v) = %d, want %d", err, got, want)

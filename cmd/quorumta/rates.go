@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // rateCommands holds the subcommands of "quorumta rate", which manage inbound rate limit counters.
@@ -57,10 +58,10 @@ func printRates(ctx context.Context, s console.Streams, t console.Target, q api.
 	}
 	w := console.NewTable(s.Out, 0)
 	for _, x := range all.Counts {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", console.OneLine(x.Rate), console.OneLine(x.Key), describeRate(x))
+		fmt.Fprintf(w, "%s\t%s\t%s\n", mail.Printable(x.Rate), mail.Printable(x.Key), describeRate(x))
 	}
 	if all.Unresponsive != "" {
-		fmt.Fprintln(s.Err, "counts may be too low because some nodes did not respond:", console.OneLine(all.Unresponsive))
+		fmt.Fprintln(s.Err, "counts may be too low because some nodes did not respond:", mail.Printable(all.Unresponsive))
 	}
 	return w.Flush()
 }
@@ -93,11 +94,11 @@ func (c *rateResetCmd) Run(ctx context.Context, s console.Streams) error {
 	defer client.Close()
 	done, err := client.ResetRate(ctx, api.RateResetRequest{Rate: c.Rate, Key: c.Key, By: console.Whoami()})
 	if err == nil && done.Matched == 0 {
-		err = fmt.Errorf("no rate limit counters exist for %s; run quorumta rate list to see the current keys", console.OneLine(c.Key))
+		err = fmt.Errorf("no rate limit counters exist for %s; run quorumta rate list to see the current keys", mail.Printable(c.Key))
 	}
 	text := ""
 	if done.Changed > 0 {
-		text = fmt.Sprintf("%s: counters reset (%d)", console.OneLine(c.Key), done.Changed)
+		text = fmt.Sprintf("%s: counters reset (%d)", mail.Printable(c.Key), done.Changed)
 	}
 	return console.PrintResult(s, c.JSON, done, text, err)
 }

@@ -9,6 +9,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
 	"quorumta/internal/system/keepalived"
+	"quorumta/internal/system/version"
 	"quorumta/node/founding/salvage"
 )
 
@@ -25,7 +26,7 @@ type recoverCmd struct {
 
 // Run performs the recovery and prints what may have been lost. Without the confirmation flag, it only reports
 // what the node has stored.
-func (c *recoverCmd) Run(s streams) error {
+func (c *recoverCmd) Run(s console.Streams) error {
 	f, err := config.Load(c.Config, "")
 	if err != nil {
 		return err
@@ -34,7 +35,7 @@ func (c *recoverCmd) Run(s streams) error {
 		if err := c.printStoredShards(s, f); err != nil {
 			return err
 		}
-		return usageError{Text: "nothing was changed. Recovery can lose or duplicate mail, because this node's data may be out of date. " +
+		return console.UsageError{Text: "nothing was changed. Recovery can lose or duplicate mail, because this node's data may be out of date. " +
 			"Restore quorum by restarting the other nodes if you can. If they are permanently lost, add --i-know-what-may-be-lost. " +
 			`You also need that flag if most nodes were rolled back: follow "VM snapshots and file-level backups" in docs/backup.md`}
 	}
@@ -45,7 +46,7 @@ func (c *recoverCmd) Run(s streams) error {
 	repeated := r != nil
 	if err == nil && !repeated {
 		r, err = salvage.Recover(f, salvage.Options{
-			Version: version(), Deliver: c.Deliver, SkipUnreadable: c.SkipUnreadable, IgnoreMissingKeys: c.IgnoreMissingKeys,
+			Version: version.String(), Deliver: c.Deliver, SkipUnreadable: c.SkipUnreadable, IgnoreMissingKeys: c.IgnoreMissingKeys,
 			Progress: func(line string) { fmt.Fprintln(s.Err, line) },
 		})
 	}
@@ -65,7 +66,7 @@ func (c *recoverCmd) Run(s streams) error {
 }
 
 // printStoredShards prints the state of each shard on the surviving node without changing anything.
-func (c *recoverCmd) printStoredShards(s streams, f *config.File) error {
+func (c *recoverCmd) printStoredShards(s console.Streams, f *config.File) error {
 	r, err := salvage.Look(f)
 	if err != nil {
 		return err
@@ -90,7 +91,7 @@ func (c *recoverCmd) printStoredShards(s streams, f *config.File) error {
 }
 
 // printShard prints a shard's message count and the position at which its log ends.
-func printShard(s streams, sh salvage.Shard) {
+func printShard(s console.Streams, sh salvage.Shard) {
 	fmt.Fprintf(s.Out, "shard %d: %d queued messages, log ends at entry %d of term %d, last event %s\n",
 		sh.ID, sh.Messages, sh.Index, sh.Term, sh.Last.UTC().Format(time.RFC3339))
 	if sh.Condition != "" {
@@ -102,7 +103,7 @@ func printShard(s streams, sh salvage.Shard) {
 const maxShownInDoubt = 20
 
 // printRecovered prints the result of a recovery, including possible data loss, and the next steps.
-func (c *recoverCmd) printRecovered(s streams, f *config.File, r *salvage.Recovered) error {
+func (c *recoverCmd) printRecovered(s console.Streams, f *config.File, r *salvage.Recovered) error {
 	w := s.Out
 	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.Was)
 	fmt.Fprintf(w, "the old data is in %s; keep it until quorumta queue import finds nothing more in it\n", r.Old)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 
+	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
 )
 
@@ -10,7 +11,7 @@ import (
 type schemaCmd struct{}
 
 // Run prints the JSON Schema of the configuration file.
-func (schemaCmd) Run(s streams) error {
+func (schemaCmd) Run(s console.Streams) error {
 	text, err := config.Schema().JSON("quorumta configuration")
 	if err != nil {
 		return err

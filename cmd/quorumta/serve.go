@@ -7,6 +7,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/system/version"
 	"quorumta/node"
 )
 
@@ -22,7 +24,7 @@ func (*serveCmd) Help() string {
 }
 
 // Run runs the node until SIGTERM has drained it.
-func (c *serveCmd) Run(ctx context.Context, s streams) error {
+func (c *serveCmd) Run(ctx context.Context, s console.Streams) error {
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
@@ -31,9 +33,9 @@ func (c *serveCmd) Run(ctx context.Context, s streams) error {
 	broken := make(chan os.Signal, 1)
 	signal.Notify(broken, syscall.SIGPIPE)
 	defer signal.Stop(broken)
-	err := node.Serve(ctx, c.Config, c.Node, version(), hup, s.Err)
+	err := node.Serve(ctx, c.Config, c.Node, version.String(), hup, s.Err)
 	if errors.Is(err, node.ErrPrinted) {
-		return errReported
+		return console.ErrSaid
 	}
 	return err
 }

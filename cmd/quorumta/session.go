@@ -13,6 +13,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/trial"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/node"
 	"quorumta/node/dialogue"
 )
@@ -51,7 +52,7 @@ func (c *sessionCmd) Run(ctx context.Context, out console.Streams) error {
 	}
 	at := 0
 	if c.Listener != "" {
-		if at = slices.IndexFunc(f.Listeners, func(l config.Listener) bool { return l.Name == c.Listener }); at < 0 {
+		if at = slices.IndexFunc(f.Listeners, func(l value.Listener) bool { return l.Name == c.Listener }); at < 0 {
 			return console.UsageError{Text: "--listener " + c.Listener + ": the configuration has no listener with this name"}
 		}
 	}

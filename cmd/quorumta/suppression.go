@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 	"quorumta/queue/search/words"
 )
 
@@ -70,7 +71,7 @@ func (c *suppressionListCmd) Run(ctx context.Context, s console.Streams) error {
 			if x.Until != nil {
 				expires = x.Until.Format(time.RFC3339)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", x.App, console.OneLine(x.Address), x.Since.Format(time.RFC3339), expires, console.OneLine(x.Reason))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", x.App, mail.Printable(x.Address), x.Since.Format(time.RFC3339), expires, mail.Printable(x.Reason))
 		}
 		return w.Flush()
 	})

@@ -14,6 +14,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/transcript"
+	"quorumta/mail"
 )
 
 const (
@@ -56,7 +57,7 @@ func (c *transcriptCmd) Validate(k *kong.Context) error {
 }
 
 // Run prints a transcript until its capture ends. Everything but the lines goes to standard error.
-func (c *transcriptCmd) Run(ctx context.Context, s streams) error {
+func (c *transcriptCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.List {
 		return console.Query(ctx, &c.Target, s, (*api.Client).Captures, func(list *api.Captures) error { return printCaptures(s, list) })
 	}
@@ -70,10 +71,10 @@ func (c *transcriptCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	if t.Running {
-		fmt.Fprintf(s.Err, "capturing %s on %s until %s (capture %s); press Ctrl-C to end\n", console.OneLine(t.Describe()),
+		fmt.Fprintf(s.Err, "capturing %s on %s until %s (capture %s); press Ctrl-C to end\n", mail.Printable(t.Describe()),
 			strings.Join(t.Nodes, ", "), t.Started.Add(t.Duration()).Local().Format(time.TimeOnly), t.ID)
 	}
-	p := transcriptPrinter{streams: s, asJSON: c.JSON, warned: map[string]bool{}}
+	p := transcriptPrinter{Streams: s, asJSON: c.JSON, warned: map[string]bool{}}
 	if err := p.follow(ctx, client, t); err != nil {
 		return fmt.Errorf("%w; to continue, run quorumta transcript --show %s on any node", err, t.ID)
 	}
@@ -107,7 +108,7 @@ func (c *transcriptCmd) open(ctx context.Context, client *api.Client) (*api.Tran
 
 // transcriptPrinter prints the successive parts of a transcript.
 type transcriptPrinter struct {
-	streams
+	console.Streams
 	asJSON bool
 	// next requests the lines that have not been printed.
 	next   api.TranscriptRequest
@@ -143,7 +144,7 @@ func (p *transcriptPrinter) print(t *api.Transcript) error {
 		if p.asJSON {
 			err = json.NewEncoder(p.Out).Encode(line)
 		} else {
-			_, err = fmt.Fprintf(p.Out, "%s %s/%d %s\n", line.At.Local().Format("15:04:05.000"), line.Node, line.Session, console.OneLine(line.Marked()))
+			_, err = fmt.Fprintf(p.Out, "%s %s/%d %s\n", line.At.Local().Format("15:04:05.000"), line.Node, line.Session, mail.Printable(line.Marked()))
 		}
 		if err != nil {
 			return err
@@ -154,16 +155,16 @@ func (p *transcriptPrinter) print(t *api.Transcript) error {
 	for _, reason := range t.Missing {
 		if !p.warned[reason] {
 			p.warned[reason] = true
-			fmt.Fprintln(p.Err, "the transcript may be incomplete:", console.OneLine(reason))
+			fmt.Fprintln(p.Err, "the transcript may be incomplete:", mail.Printable(reason))
 		}
 	}
 	return nil
 }
 
 // printCaptures prints a table of captures.
-func printCaptures(s streams, list *api.Captures) error {
+func printCaptures(s console.Streams, list *api.Captures) error {
 	for _, reason := range list.Missing {
-		fmt.Fprintln(s.Err, "the list may be incomplete:", console.OneLine(reason))
+		fmt.Fprintln(s.Err, "the list may be incomplete:", mail.Printable(reason))
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "ID\tSTARTED\tSTATE\tSESSIONS OF\tBY")
@@ -172,7 +173,7 @@ func printCaptures(s streams, list *api.Captures) error {
 		if c.Running {
 			state = "running"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", c.ID, c.Started.Local().Format(time.TimeOnly), state, console.OneLine(c.Describe()), console.OneLine(c.By))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", c.ID, c.Started.Local().Format(time.TimeOnly), state, mail.Printable(c.Describe()), mail.Printable(c.By))
 	}
 	return w.Flush()
 }

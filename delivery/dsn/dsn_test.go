@@ -20,6 +20,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -58,7 +59,7 @@ func testMessage(rcpts ...mail.Recipient) *state.Message {
 		Size:     int64(len(content)),
 	}
 	for _, r := range rcpts {
-		m.Recipients = append(m.Recipients, state.Recipient{Recipient: r})
+		m.Recipients = append(m.Recipients, roster.Recipient{Recipient: r})
 	}
 	return m
 }

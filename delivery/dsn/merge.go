@@ -20,6 +20,7 @@ import (
 	"quorumta/mail/header"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // maxMerged limits the recipients of a merged DSN, so that it fits into one event.
@@ -76,7 +77,7 @@ func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, 
 func (r *report) merge(t parsedDSN) {
 	for i, s := range t.rcpts {
 		s.N = len(r.m.Recipients)
-		r.m.Recipients = append(r.m.Recipients, state.Recipient{Recipient: t.to[i]})
+		r.m.Recipients = append(r.m.Recipients, roster.Recipient{Recipient: t.to[i]})
 		r.rcpts = append(r.rcpts, s)
 	}
 	if len(r.returned.text) == 0 || (t.returned.whole && !r.returned.whole) {

@@ -9,6 +9,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 func address(s string) mail.Address {
@@ -26,13 +27,13 @@ func message(notify mail.Notify, list ...string) *state.Message {
 		var to, phase string
 		parent := -1
 		_, _ = fmt.Sscan(text, &to, &phase, &parent)
-		r := state.Recipient{Recipient: mail.Recipient{Address: address(to), Notify: notify}}
+		r := roster.Recipient{Recipient: mail.Recipient{Address: address(to), Notify: notify}}
 		r.Parent = uint32(parent + 1)
 		if phase == "expanded" {
-			r.Phase = state.Expanded
+			r.Phase = roster.Expanded
 		}
 		if phase == "delivered" {
-			r.Phase = state.Delivered
+			r.Phase = roster.Delivered
 		}
 		m.Recipients = append(m.Recipients, r)
 	}

@@ -6,6 +6,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // Index indexes the recipients of a message for a series of expansions, so that the cost of each does not grow
@@ -32,7 +33,7 @@ func NewIndex(m *state.Message) *Index {
 // index adds recipient n to the present and children maps.
 func (b *Index) index(n uint32) {
 	r := &b.m.Recipients[n]
-	if r.Phase != state.Expanded {
+	if r.Phase != roster.Expanded {
 		b.present[newRecipientKey(r.Address, r.Item)]++
 	}
 	if r.Parent > 0 {
@@ -50,14 +51,14 @@ func (b *Index) Apply(parts []*event.Expanded) {
 	}
 	for _, part := range parts {
 		r := &b.m.Recipients[part.Recipient]
-		r.Expansion = &state.Expansion{Router: part.Router, Handling: part.Handling}
-		if !part.More && r.Phase != state.Expanded {
+		r.Expansion = &roster.Expansion{Router: part.Router, Handling: part.Handling}
+		if !part.More && r.Phase != roster.Expanded {
 			b.present[newRecipientKey(r.Address, r.Item)]--
-			r.Close(state.Expanded)
+			r.Close(roster.Expanded)
 		}
 		for _, c := range part.Into {
-			b.m.Recipients = append(b.m.Recipients, state.Recipient{
-				Recipient: c.Recipient, Origin: state.Origin{Parent: part.Recipient + 1, Item: c.Item, Apart: c.Apart},
+			b.m.Recipients = append(b.m.Recipients, roster.Recipient{
+				Recipient: c.Recipient, Origin: roster.Origin{Parent: part.Recipient + 1, Item: c.Item, Apart: c.Apart},
 			})
 			b.index(uint32(len(b.m.Recipients) - 1))
 		}
@@ -70,7 +71,7 @@ func (b *Index) Apply(parts []*event.Expanded) {
 func (b *Index) duplicateFilter(n uint32) func(recipientKey) bool {
 	line := map[recipientKey]int{}
 	for _, i := range append(b.m.Ancestors(n), n) {
-		if r := &b.m.Recipients[i]; r.Phase != state.Expanded {
+		if r := &b.m.Recipients[i]; r.Phase != roster.Expanded {
 			line[newRecipientKey(r.Address, r.Item)]++
 		}
 	}

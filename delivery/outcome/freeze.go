@@ -4,6 +4,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // shouldFreeze reports whether a failure should freeze the message for an operator to inspect. A message that
@@ -40,7 +41,7 @@ func HeldTooLong(m *state.Message) []Verdict {
 	var verdicts []Verdict
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		if r.Phase != state.Pending {
+		if r.Phase != roster.Pending {
 			continue
 		}
 		v := Verdict{Recipient: uint32(i), What: Failed, Kind: r.Error, Reply: r.Reply}

@@ -14,6 +14,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 var start = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
@@ -25,7 +26,7 @@ func message(kinds ...event.ErrorKind) *state.Message {
 		ID: "00000000000000000001", Envelope: mail.Envelope{From: mail.Address{Local: "s", Domain: "sender.example"}}, Size: 20,
 	}}
 	for _, kind := range kinds {
-		r := state.Recipient{Recipient: mail.Recipient{Address: mail.Address{Local: "r", Domain: "a.example"}}, Error: kind}
+		r := roster.Recipient{Recipient: mail.Recipient{Address: mail.Address{Local: "r", Domain: "a.example"}}, Error: kind}
 		if kind != event.ErrorNone {
 			r.FirstFailed = start.Add(time.Hour)
 		}

@@ -10,8 +10,8 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 )
 
 // classifier returns a Classifier with the built-in rules, for a host that the operator has configured.
@@ -28,8 +28,8 @@ func TestJudge(t *testing.T) {
 	lost := &transport.Error{Phase: transport.PhaseDot, Err: io.ErrUnexpectedEOF}
 	hostLost := Cause{Kind: event.ErrorLost, Reply: mail.Reply{Text: "lost"}}
 	hostBye := Cause{Kind: event.ErrorLost, Reply: bye}
-	stale := &transport.Error{Phase: transport.PhaseContent, Err: queue.ErrStale, Ours: true}
-	damaged := &transport.Error{Phase: transport.PhaseContent, Err: queue.ErrDamaged, Ours: true}
+	stale := &transport.Error{Phase: transport.PhaseContent, Err: office.ErrStale, Ours: true}
+	damaged := &transport.Error{Phase: transport.PhaseContent, Err: office.ErrDamaged, Ours: true}
 	two := func(a, b mail.Reply) []mail.Reply { return []mail.Reply{a, b} }
 	for name, c := range map[string]struct {
 		res   transport.Result
@@ -73,7 +73,7 @@ func TestJudge(t *testing.T) {
 			}
 		})
 	}
-	if !errors.Is(stale, queue.ErrStale) {
+	if !errors.Is(stale, office.ErrStale) {
 		t.Error("transport.Error does not unwrap to its cause")
 	}
 }

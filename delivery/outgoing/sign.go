@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/internal/security/mailauth/canon"
 	"quorumta/internal/security/mailauth/dkim"
 	"quorumta/internal/security/mailauth/keyfile"
@@ -126,7 +127,7 @@ func (s *Signer) evaluate(f *policy.Facts) (plannedSignature, bool, error) {
 	c := plannedSignature{name: s.Name, staged: s.Staged, Signature: dkim.Signature{Canon: s.Canon, Sign: s.Sign, Oversign: s.Oversign, Expire: s.Expire}}
 	path, err := s.Key.Marked(f)
 	if err == nil {
-		path, err = policy.Path(path)
+		path, err = taint.Path(path)
 	}
 	if err != nil {
 		return c, false, err

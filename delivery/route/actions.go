@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -32,9 +33,9 @@ func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
 		if err != nil {
 			return h, fmt.Errorf("errors_to: %w", err)
 		}
-		a, err := policy.ParseAddress(text)
+		a, err := taint.ParseAddress(text)
 		if err != nil || (a.Domain == "" && !a.IsNull()) {
-			return h, fmt.Errorf("errors_to: %q is not a valid mail address", policy.Plain(text))
+			return h, fmt.Errorf("errors_to: %q is not a valid mail address", taint.Plain(text))
 		}
 		h.Errors = &a
 	}
@@ -46,10 +47,10 @@ func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
 		if text == "" {
 			continue
 		}
-		if name, _, _ := strings.Cut(text, ":"); policy.IsTainted(name) {
-			return h, fmt.Errorf("headers_add: the header name %q is built from message data, which is not allowed; use a fixed name", policy.Plain(name))
+		if name, _, _ := strings.Cut(text, ":"); taint.IsTainted(name) {
+			return h, fmt.Errorf("headers_add: the header name %q is built from message data, which is not allowed; use a fixed name", taint.Plain(name))
 		}
-		text = policy.Plain(text)
+		text = taint.Plain(text)
 		if err := CheckField(text); err != nil {
 			return h, fmt.Errorf("headers_add: %w", err)
 		}

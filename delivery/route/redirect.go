@@ -10,6 +10,7 @@ import (
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -70,7 +71,7 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 	if err == nil {
 		items, err = w.files.Include(items)
 	}
-	if errors.Is(err, policy.ErrPath) {
+	if errors.Is(err, taint.ErrPath) {
 		return failed(r.Name, 553, "5.1.3", "the address cannot be used in a file name")
 	}
 	if err != nil {

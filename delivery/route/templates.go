@@ -10,6 +10,7 @@ import (
 
 	"quorumta/delivery/route/nexthop"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 )
 
 // HostTemplates supports routers whose hosts contain expressions.
@@ -83,7 +84,7 @@ func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts
 	case errors.Is(err, nexthop.ErrForeign):
 		return nil, failed(r.Name, 550, "5.1.2", "the next hop was built from the address and is not a valid host name")
 	case err != nil:
-		return nil, deferred(r.Name, "4.3.5", "router "+r.Name+": "+policy.Plain(err.Error()))
+		return nil, deferred(r.Name, "4.3.5", "router "+r.Name+": "+taint.Plain(err.Error()))
 	case s.decision != nil:
 		return nil, *s.decision
 	}

@@ -6,7 +6,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/mail"
-	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 func TestStaleReadsOneRecipientUntilTheMailIsGone(t *testing.T) {
@@ -14,14 +14,14 @@ func TestStaleReadsOneRecipientUntilTheMailIsGone(t *testing.T) {
 	for i := range 100 {
 		s.RecordFailure(queuedFor(fmt.Sprint(i)), 0, Undelivered{})
 	}
-	waiting := &state.Recipient{Phase: state.Pending}
+	waiting := &roster.Recipient{Phase: roster.Pending}
 	for _, x := range []struct {
-		recipient *state.Recipient
+		recipient *roster.Recipient
 		stale     bool
 		reads     int
 	}{{waiting, false, 1}, {waiting, false, 1}, {nil, true, maxWaiters}, {nil, true, 0}} {
 		reads := 0
-		stale := s.Stale(func(mail.MessageID, uint32) *state.Recipient {
+		stale := s.Stale(func(mail.MessageID, uint32) *roster.Recipient {
 			reads++
 			return x.recipient
 		})

@@ -9,7 +9,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -52,7 +52,7 @@ type Job struct {
 	// Routed connects the job to the trace of its routing.
 	Routed Routed
 	// Suspicion says whether the message may have crashed other processes.
-	Suspicion queue.Suspicion
+	Suspicion office.Suspicion
 	// Ticket is set if other nodes are to carry out the job. Session is set if this node does so for another one.
 	Ticket  Ticket
 	Session Session

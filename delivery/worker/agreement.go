@@ -10,7 +10,7 @@ import (
 	"quorumta/delivery/outcome"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 const (
@@ -77,7 +77,7 @@ func (r *nodeResult) confirms(failed *nodeResult) bool {
 //
 // A failure is permanent if all nodes agree. If one of them cannot tell, it becomes permanent after maxConfirmWait. If
 // one of them contradicts it, it stays temporary.
-func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now time.Time) (int, outcome.Verdict) {
+func chooseResult(results []nodeResult, complete bool, r *roster.Recipient, now time.Time) (int, outcome.Verdict) {
 	chosen := -1
 	for i := range results {
 		if results[i].Verdict.What == outcome.Failed && (chosen < 0 || results[i].Stage > results[chosen].Stage) {

@@ -8,7 +8,7 @@ import (
 	"quorumta/delivery/outcome"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // Each case repeats the same results at the times that chooseResult asks for.
@@ -41,7 +41,7 @@ func TestWhenAFailureBecomesPermanent(t *testing.T) {
 	} {
 		start := time.Unix(1e9, 0)
 		now := start
-		var r state.Recipient
+		var r roster.Recipient
 		for now.Sub(start) < never {
 			_, v := chooseResult(x.results, x.complete, &r, now)
 			if v.What == outcome.Failed {

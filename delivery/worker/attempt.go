@@ -24,8 +24,8 @@ import (
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -79,7 +79,7 @@ type Attempt struct {
 	delegated      event.Delegation
 
 	pool       *Pool
-	leader     *queue.Leader
+	leader     *office.Leader
 	recipients []uint32
 	startedAt  time.Time
 	// form is the message as it is sent, after conversion and signing.
@@ -100,10 +100,10 @@ type Attempt struct {
 	// proposed is set once the claim has been proposed. claiming is non-nil until its result is known, and
 	// claimErr is set if it failed.
 	proposed bool
-	claiming *queue.PendingClaim
+	claiming *office.PendingClaim
 	claimErr error
 	// claim is valid after awaitClaim has succeeded.
-	claim     queue.Claim
+	claim     office.Claim
 	claimSpan trace.Span
 	// weight is how much of the worker's unrecorded semaphore the claim holds.
 	weight int64
@@ -111,7 +111,7 @@ type Attempt struct {
 
 // NewAttempt returns an attempt for the given recipients of m. recipients is nil if the attempt only records
 // outcomes for recipients that are not tried.
-func (p *Pool) NewAttempt(q *queue.Leader, m *state.Message, recipients []uint32) *Attempt {
+func (p *Pool) NewAttempt(q *office.Leader, m *state.Message, recipients []uint32) *Attempt {
 	return &Attempt{
 		pool: p, leader: q, recipients: recipients, startedAt: p.o.Now(),
 		Attempt: outcome.Attempt{
@@ -122,7 +122,7 @@ func (p *Pool) NewAttempt(q *queue.Leader, m *state.Message, recipients []uint32
 }
 
 // contentOpener returns the value of outcome.Attempt.Content for m.
-func contentOpener(q *queue.Leader, m *state.Message) func() (io.ReadCloser, error) {
+func contentOpener(q *office.Leader, m *state.Message) func() (io.ReadCloser, error) {
 	return func() (io.ReadCloser, error) { return q.Open(&m.Accepted) }
 }
 
@@ -232,8 +232,8 @@ func (unhealthyStoreError) Error() string {
 	return "the delivery was stopped because this node's storage is unhealthy or its leader lease has expired"
 }
 
-// Unwrap returns queue.ErrLeadershipLost, because the attempt ends in the same way.
-func (unhealthyStoreError) Unwrap() error { return queue.ErrLeadershipLost }
+// Unwrap returns office.ErrLeadershipLost, because the attempt ends in the same way.
+func (unhealthyStoreError) Unwrap() error { return office.ErrLeadershipLost }
 
 // fencingCheck runs right before the final dot. It returns an error unless the claim is committed, this node
 // may still deliver, and the recipients are still to be sent.
@@ -251,7 +251,7 @@ func (a *Attempt) fencingCheck() error {
 		return unhealthyStoreError{}
 	}
 	if !a.leader.IsDeliverable(a.Message, a.recipients) {
-		return queue.ErrStale
+		return office.ErrStale
 	}
 	return a.leader.MaySend(a.claim)
 }

@@ -14,7 +14,7 @@ import (
 	"quorumta/delivery/window"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/internal/system/rpc"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -27,9 +27,9 @@ type DelegationOptions struct {
 	Send   rpc.Transport
 	Causes *delegation.Table
 	// Route routes recipients on this node.
-	Route func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Result
+	Route func(ctx context.Context, q *office.Leader, m *state.Message, recipients []uint32) sorting.Result
 	// Expand commits the alias expansions of a helper.
-	Expand func(q *queue.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool)
+	Expand func(q *office.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool)
 	// Started is called when a helper begins to deliver for a cause, with the local destinations of the first
 	// message. Other mail may have been deferred for that cause.
 	Started func(f delegation.Failure, targets []route.Target)
@@ -66,7 +66,7 @@ type delegatedJob struct {
 	*Pool
 	job    *window.Job
 	ticket *Ticket
-	leader *queue.Leader
+	leader *office.Leader
 	m      *state.Message
 	// task is what each helper is given, apart from the recipients. targets holds this node's own route, if any.
 	task    delegation.Task

@@ -3,7 +3,7 @@ package worker
 import (
 	"quorumta/delivery/outcome"
 	"quorumta/internal/system/panics"
-	"quorumta/queue"
+	"quorumta/queue/office"
 )
 
 // isFallback reports whether the attempt is for a message in this node's fallback queue.
@@ -14,7 +14,7 @@ func (a *Attempt) isFallback() bool { return a.session != nil && a.session.Fallb
 func (a *Attempt) claimFallback() error {
 	suspensions := a.pool.o.Suspensions
 	if suspensions.IsSuspended(a.site) || len(suspensions.Unsuspended(a.Message, a.recipients)) < len(a.recipients) {
-		return queue.ErrStale
+		return office.ErrStale
 	}
 	return a.session.Fallback.Claim(a.recipients)
 }

@@ -8,7 +8,7 @@ import (
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/window"
 	"quorumta/internal/system/panics"
-	"quorumta/queue"
+	"quorumta/queue/office"
 )
 
 // This file holds the steps in which a helper's attempt differs from a leader's own: it asks the leader to claim, to
@@ -29,7 +29,7 @@ func (p *Pool) newHelperAttempt(j *window.Job) *Attempt {
 	if s.Context().Err() != nil {
 		return nil
 	}
-	a := p.NewAttempt(s.Replica.(*queue.Leader), s.Message, j.Recipients)
+	a := p.NewAttempt(s.Replica.(*office.Leader), s.Message, j.Recipients)
 	a.session = s
 	return a
 }
@@ -47,7 +47,7 @@ func (a *Attempt) requestClaim() error {
 	a.sessionAttempt = a.session.NextAttempt()
 	step := delegation.Step{Action: delegation.Claim, Attempt: a.sessionAttempt, Recipients: a.recipients, Report: delegation.Report{By: a.By}}
 	if !a.session.Request(step).OK {
-		return queue.ErrStale
+		return office.ErrStale
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (a *Attempt) requestPermit() error {
 			return nil
 		}
 	}
-	return queue.ErrStale
+	return office.ErrStale
 }
 
 // reportToLeader passes the verdicts to the leader, and waits until it has recorded them or the session has ended.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorumta/delivery/window"
-	"quorumta/queue"
+	"quorumta/queue/office"
 )
 
 const (
@@ -36,7 +36,7 @@ func (s *isolation) enter(j *window.Job, now time.Time) bool {
 		s.waiting = map[window.Key]*window.Job{}
 	}
 	for other, since := range s.running {
-		strict := max(j.Suspicion, other.Suspicion) == queue.LastChance
+		strict := max(j.Suspicion, other.Suspicion) == office.LastChance
 		if other.ID == j.ID || (!strict && now.Sub(since) >= maxIsolation) {
 			continue
 		}
@@ -67,7 +67,7 @@ func (s *isolation) leave(j *window.Job) (next []*window.Job) {
 
 // runIsolated calls runTask, unless the task is a suspect that must wait for another one.
 func (w *worker) runIsolated(t task) (connected bool) {
-	if t.job.Suspicion == queue.NotSuspect {
+	if t.job.Suspicion == office.NotSuspect {
 		return w.runTask(t)
 	}
 	if !w.suspects.enter(t.job, w.o.Now()) {

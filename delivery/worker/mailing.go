@@ -8,7 +8,7 @@ import (
 	"weak"
 
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -45,13 +45,13 @@ type cachedMessage struct {
 
 // read returns the message for an attempt on the given recipients. The result is shared and must not be
 // modified. The state of other recipients may be stale.
-func (c *largeMessageCache) read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+func (c *largeMessageCache) read(q *office.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
 	return c.readIf(q, id, recipients, func(m *state.Message) bool { return q.IsUnchanged(m, recipients) })
 }
 
 // readDelegated is like read for recipients that pass from node to node, which would otherwise make each node reload the
 // message for each job. Their Phase, Attempt and Due may be stale.
-func (c *largeMessageCache) readDelegated(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+func (c *largeMessageCache) readDelegated(q *office.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
 	return c.readIf(q, id, recipients, func(m *state.Message) bool {
 		_, current := q.DueAmong(m, recipients)
 		return current
@@ -59,7 +59,7 @@ func (c *largeMessageCache) readDelegated(q *queue.Leader, id mail.MessageID, re
 }
 
 // readIf returns the cached message if isCurrent accepts it, and otherwise loads it.
-func (c *largeMessageCache) readIf(q *queue.Leader, id mail.MessageID, recipients []uint32, isCurrent func(*state.Message) bool) (*state.Message, bool) {
+func (c *largeMessageCache) readIf(q *office.Leader, id mail.MessageID, recipients []uint32, isCurrent func(*state.Message) bool) (*state.Message, bool) {
 	for {
 		e, m := c.lookup(id)
 		if m != nil && isCurrent(m) {
@@ -80,7 +80,7 @@ func (c *largeMessageCache) readIf(q *queue.Leader, id mail.MessageID, recipient
 }
 
 // isLarge reports whether a queued message has enough recipients to be cached.
-func isLarge(q *queue.Leader, id mail.MessageID, recipients []uint32) bool {
+func isLarge(q *office.Leader, id mail.MessageID, recipients []uint32) bool {
 	if len(recipients) > 0 && recipients[len(recipients)-1] >= maxUncached {
 		return true
 	}

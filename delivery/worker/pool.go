@@ -26,19 +26,20 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
 // Dispatcher is the source of the jobs that workers run. Workers call it concurrently.
 type Dispatcher interface {
 	// Office returns the shard's active leader, or nil if that leadership has ended.
-	Office(leadership window.Leadership) *queue.Leader
+	Office(leadership window.Leadership) *office.Leader
 	// MayDeliver reports whether the leader's store is healthy and its lease is valid. It is called before
 	// each attempt and right before each final dot.
-	MayDeliver(q *queue.Leader) bool
+	MayDeliver(q *office.Leader) bool
 	// Reroute routes the recipients again. It returns false unless all of them still go to s; the job then
 	// ends and they are routed from scratch.
-	Reroute(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool)
+	Reroute(ctx context.Context, q *office.Leader, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool)
 	// PutOff reports that a recipient was deferred, and at which host. tried is set if the deferral resulted
 	// from an attempt.
 	PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
@@ -121,7 +122,7 @@ func (p *Pool) Share(m *state.Message) { p.mailings.store(m) }
 
 // Read returns a message for work on some of its recipients, using that cache. It must not be modified. On a helper,
 // the Phase, Attempt and Due of the recipients may be stale.
-func (p *Pool) Read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+func (p *Pool) Read(q *office.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
 	if q.IsFollower() {
 		return p.mailings.readDelegated(q, id, recipients)
 	}
@@ -173,7 +174,7 @@ func (p *Pool) pause(wait time.Duration) bool {
 const LateLease = time.Second
 
 // awaitMayDeliver waits up to LateLease for the leader to be allowed to deliver, and reports whether it is.
-func (p *Pool) awaitMayDeliver(q *queue.Leader) bool {
+func (p *Pool) awaitMayDeliver(q *office.Leader) bool {
 	const pollInterval = LateLease / 4
 	for waited := time.Duration(0); !p.o.Dispatcher.MayDeliver(q); waited += pollInterval {
 		if waited >= LateLease || !p.pause(pollInterval) {
@@ -184,7 +185,7 @@ func (p *Pool) awaitMayDeliver(q *queue.Leader) bool {
 }
 
 // toLocalTime converts a time on the shard's clock to the local clock. The zero time is unchanged.
-func (p *Pool) toLocalTime(q *queue.Leader, t time.Time) time.Time {
+func (p *Pool) toLocalTime(q *office.Leader, t time.Time) time.Time {
 	if t.IsZero() {
 		return t
 	}

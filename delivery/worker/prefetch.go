@@ -9,7 +9,7 @@ import (
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
-	"quorumta/queue"
+	"quorumta/queue/office"
 )
 
 // These limits bound the deliveries that a crash leaves in doubt (PROTOCOL 32).
@@ -169,7 +169,7 @@ func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
 // jobs, because the server may accept fewer recipients per transaction than the job has.
 func (p *Pool) prefetchClaims(x *prefetchQueue, j *window.Job) {
 	t := task{job: j}
-	if j.Suspicion == queue.NotSuspect { // a suspect must not be claimed before its turn
+	if j.Suspicion == office.NotSuspect { // a suspect must not be claimed before its turn
 		t = p.prepareTask(j)
 	}
 	if t.attempt != nil && len(t.attempt.recipients) == 1 {
@@ -233,7 +233,7 @@ func (w *worker) fencingCheck(a *Attempt) error {
 	}
 	w.prefetch.adjustDepth(highLatency, waited)
 	if w.isSuspended(a) {
-		return queue.ErrStale
+		return office.ErrStale
 	}
 	return a.fencingCheck()
 }

@@ -20,8 +20,12 @@ import (
 	"quorumta/delivery/window"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // This is the limit of PROTOCOL 32 at low commit latency.
@@ -32,19 +36,19 @@ func TestConnectionHasAtMostTwoUnrecordedClaims(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := queue.New(node, queue.Options{Log: slog.New(slog.DiscardHandler), SpoolDir: t.TempDir()})
-		leaders := make(chan *queue.Leader, 1)
+		leaders := make(chan *office.Leader, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = node.Run(ctx) })
 		running.Go(func() { _ = q.Run(ctx) })
-		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *queue.Leader) { leaders <- o }) })
+		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *office.Leader) { leaders <- o }) })
 		o := <-leaders
 		w := worker{Pool: New(Options{Records: ctx, Now: time.Now}), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		begin := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			id := mail.NewMessageID(time.Now(), 1, [5]byte{})
-			m := &state.Message{Accepted: event.Accepted{ID: id}, Recipients: make([]state.Recipient, 1)}
+			m := &state.Message{Accepted: event.Accepted{ID: id}, Recipients: make([]roster.Recipient, 1)}
 			return w.claim(ctx, w.NewAttempt(o, m, []uint32{0}))
 		}
 		for n, free := range []bool{true, true, false} {
@@ -119,7 +123,7 @@ func TestPrefetchDepthAdaptsAndIsLimited(t *testing.T) {
 // elsewhere is a Dispatcher whose routes have changed.
 type elsewhere struct{ Dispatcher }
 
-func (elsewhere) Reroute(context.Context, *queue.Leader, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
+func (elsewhere) Reroute(context.Context, *office.Leader, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
 	return sorting.Group{}, false
 }
 
@@ -141,8 +145,8 @@ func TestPrefetchedTaskIsReroutedAfterLongWait(t *testing.T) {
 // steady is a Dispatcher whose routes have not changed.
 type steady struct{ Dispatcher }
 
-func (steady) MayDeliver(*queue.Leader) bool { return true }
-func (steady) Reroute(context.Context, *queue.Leader, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
+func (steady) MayDeliver(*office.Leader) bool { return true }
+func (steady) Reroute(context.Context, *office.Leader, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
 	return sorting.Group{}, true
 }
 
@@ -154,12 +158,12 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := queue.New(node, queue.Options{Log: slog.New(slog.DiscardHandler), SpoolDir: t.TempDir()})
-		leaders := make(chan *queue.Leader, 1)
+		leaders := make(chan *office.Leader, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = node.Run(ctx) })
 		running.Go(func() { _ = q.Run(ctx) })
-		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *queue.Leader) { leaders <- o }) })
+		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *office.Leader) { leaders <- o }) })
 		o := <-leaders
 		w := worker{destQueue: &window.DestinationQueue{}, prefetch: &prefetchQueue{}, Pool: New(Options{
 			Dispatcher: steady{}, Queue: q, Records: ctx, Now: time.Now, Suspensions: suspension.NewWatcher(suspension.Options{}),
@@ -171,7 +175,7 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 			"reroute": func(id mail.MessageID) error { return q.Reroute(ctx, id, []string{"d.example"}, "op", "") },
 			"remove":  func(id mail.MessageID) error { return q.Operate(ctx, queue.ActionRemove, id, "op", "") },
 			"edit": func(id mail.MessageID) error {
-				return q.Edit(ctx, id, queue.EditRequest{Drop: []mail.Address{to[0].Address}}, "op", "")
+				return q.Edit(ctx, id, edit.Request{Drop: []mail.Address{to[0].Address}}, "op", "")
 			},
 		} {
 			u, err := q.Begin(ctx, func(mail.MessageID) []byte { return nil })
@@ -179,7 +183,7 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, _ = u.Write([]byte("x\r\n"))
-			id, err := u.Commit(queue.Submission{Envelope: mail.Envelope{Recipients: to}})
+			id, err := u.Commit(intake.Submission{Envelope: mail.Envelope{Recipients: to}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -8,8 +8,8 @@ import (
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/route"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -25,9 +25,9 @@ const (
 func (a *Attempt) recallOutcomes() (past []breaker.Past) {
 	q := a.pool.o.Queue
 	now := q.Time()
-	before := queue.FirstID(now)
+	before := query.FirstID(now)
 	for age := maxRecallAge >> 16; age <= maxRecallAge && len(past) < maxRecalled; age *= 4 {
-		from := queue.FirstID(now.Add(-age))
+		from := query.FirstID(now.Add(-age))
 		for _, shard := range q.Hosted() {
 			_ = q.View(shard, func(r state.Reader) { // a replica that has just gone has nothing to add
 				read := 0

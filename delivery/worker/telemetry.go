@@ -21,8 +21,8 @@ import (
 	"quorumta/delivery/window"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 )
 
 // ContinueTrace makes the span in which the message was routed the parent of the attempt's spans, unless the
@@ -31,7 +31,7 @@ func (a *Attempt) ContinueTrace(routing trace.SpanContext) { a.routeSpan = routi
 
 // continueJobTrace is ContinueTrace for the attempt of a job. A job that has waited too long starts a new trace.
 func (a *Attempt) continueJobTrace(j *window.Job) {
-	if time.Since(j.Routed.At) <= queue.TraceAge {
+	if time.Since(j.Routed.At) <= office.TraceAge {
 		a.routeSpan = j.Routed.Span
 	}
 }

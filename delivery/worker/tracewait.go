@@ -10,7 +10,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
 	"quorumta/internal/system/tracing"
-	"quorumta/queue"
+	"quorumta/queue/office"
 )
 
 // minJobWait is the shortest wait for a destination that gets a span.
@@ -26,7 +26,7 @@ func (a *Attempt) traceJobWait(ctx context.Context, j *window.Job) {
 	if !a.routeSpan.IsValid() {
 		a.routeSpan = a.spanContext // the attempt may have started a new trace
 	}
-	_, span := a.startMessageSpan(ctx, "delivery.wait", trace.WithTimestamp(time.Now().Add(-min(waited, queue.TraceAge))))
+	_, span := a.startMessageSpan(ctx, "delivery.wait", trace.WithTimestamp(time.Now().Add(-min(waited, office.TraceAge))))
 	a.pool.explainWait(j, waited).Describe(span, waited)
 	span.End()
 	j.Routed.At = time.Now() // the job may have to wait again

@@ -24,8 +24,8 @@ import (
 	"quorumta/internal/system/panics"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 )
 
 // worker runs the jobs of one destination queue over one connection at a time.
@@ -280,7 +280,7 @@ func isLocalError(err error) bool {
 // encryption key is missing, or we are shutting down.
 func localCause(err error) outcome.Cause {
 	cause := outcome.Cause{Kind: event.ErrorInternal, Reply: mail.Reply{Text: err.Error()}}
-	if errors.Is(err, queue.ErrStale) || errors.Is(err, queue.ErrLeadershipLost) || errors.Is(err, encryption.ErrNoKey) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, office.ErrStale) || errors.Is(err, office.ErrLeadershipLost) || errors.Is(err, encryption.ErrNoKey) || errors.Is(err, context.Canceled) {
 		cause.Kind = event.ErrorNone
 	}
 	return cause
@@ -369,7 +369,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	a.Peer = peer
 	content, err := a.Content()
 	if err != nil {
-		a.damaged = errors.Is(err, queue.ErrDamaged)
+		a.damaged = errors.Is(err, office.ErrDamaged)
 		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: fmt.Errorf("cannot read the content of the message: %w", err), Ours: true}
 	}
 	defer func() { _ = content.Close() }()
@@ -414,7 +414,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	traceReplies(span, &res)
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
-		a.damaged = errors.Is(err, queue.ErrDamaged)
+		a.damaged = errors.Is(err, office.ErrDamaged)
 	}
 	return res, err
 }
@@ -429,7 +429,7 @@ func (w *worker) prepareFailureResult(ctx context.Context, a *Attempt, err error
 		a.unsent = true
 		return res, nil
 	}
-	a.damaged = errors.Is(err, queue.ErrDamaged)
+	a.damaged = errors.Is(err, office.ErrDamaged)
 	return res, &transport.Error{Phase: transport.PhaseMail, Err: err, Ours: true}
 }
 

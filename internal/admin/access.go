@@ -10,7 +10,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/group"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/token"
 	"quorumta/mail"
@@ -65,7 +67,7 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 		Name: q.Name, Role: api.StoredRole(q.Role), Applications: applications, Allow: allow, Kind: kind, By: actorName(ctx, q.By),
 		Issued: api.Time{Time: now}, Expires: api.Time{Time: now.Add(lifetime)},
 	}
-	a := cluster.Access{Name: q.Name, Role: cluster.Role(out.Role), Allow: allow, Expires: out.Expires.Unix(), By: out.By}
+	a := control.Access{Name: q.Name, Role: control.Role(out.Role), Allow: allow, Expires: out.Expires.Unix(), By: out.By}
 	if len(applications) > 0 {
 		a.Role, a.Applications = a.Role.Limited(), applications
 	}
@@ -152,7 +154,7 @@ func (s *Server) findAccess(ctx context.Context, q *api.FindAccessRequest) (*api
 }
 
 // describeAccess converts a stored grant. since is the result of trustedSince.
-func describeAccess(a cluster.Access, since time.Time) api.Access {
+func describeAccess(a control.Access, since time.Time) api.Access {
 	kind := "certificate"
 	if a.Token {
 		kind = "token"
@@ -173,7 +175,7 @@ func trustedSince(authorities [][]byte) (since time.Time) {
 		if err != nil {
 			return time.Time{}
 		}
-		if created := ca.NotBefore.Add(cluster.Backdating); since.IsZero() || created.Before(since) {
+		if created := ca.NotBefore.Add(control.Backdating); since.IsZero() || created.Before(since) {
 			since = created
 		}
 	}
@@ -193,7 +195,7 @@ func (s *Server) rotateCA(ctx context.Context, q *api.RotateRequest) (*api.Excha
 	if err != nil || len(q.Key) == 0 {
 		return out, err
 	}
-	out.Access, err = s.grant(ctx, &api.AccessRequest{Name: q.Name, Role: string(cluster.RoleAdmin), Key: q.Key, By: q.By})
+	out.Access, err = s.grant(ctx, &api.AccessRequest{Name: q.Name, Role: string(control.RoleAdmin), Key: q.Key, By: q.By})
 	return out, err
 }
 
@@ -202,7 +204,7 @@ var errNoAuthority = errors.New("this node cannot sign certificates; send the re
 // asPreconditionError gives err the code FailedPrecondition, unless it is nil or means that the cluster could
 // not reach a decision.
 func asPreconditionError(err error) error {
-	if err == nil || errors.Is(err, cluster.ErrNotLeader) || errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, cluster.ErrUnknownOutcome) {
+	if err == nil || errors.Is(err, group.ErrNotLeader) || errors.Is(err, wire.ErrUnreachable) || errors.Is(err, group.ErrUnknownOutcome) {
 		return err
 	}
 	return connect.NewError(connect.CodeFailedPrecondition, err)

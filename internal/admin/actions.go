@@ -12,15 +12,19 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/edit"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // target holds the mail that a queue command is about: the recipients that selection matches, in one message or, if id
 // is "", in all.
 type target struct {
 	id        mail.MessageID
-	selection queue.Selection
+	selection query.Selection
 }
 
 // parseTarget validates the parts that the requests of all queue commands share. visit reads the kind of mail
@@ -173,7 +177,7 @@ func (s *Server) wasInFlight(ctx context.Context, e queue.Effect) bool {
 	}
 	return slices.ContainsFunc(e.Message.QueuedAmong(e.Recipients), func(n uint32) bool {
 		r := &e.Message.Recipients[n]
-		return r.Phase == state.InFlight && (!r.Copy || s.scope(ctx) == nil)
+		return r.Phase == roster.InFlight && (!r.Copy || s.scope(ctx) == nil)
 	})
 }
 
@@ -261,12 +265,12 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 		return nil, err
 	case s.bounce == nil:
 		return nil, invalid("this node does not deliver mail; send the request to another node")
-	case to.id != "" && to.selection == (queue.Selection{}) && !q.DryRun:
+	case to.id != "" && to.selection == (query.Selection{}) && !q.DryRun:
 		return changedOne(s.bounce(ctx, to.id, nil, by, q.Reason))
 	}
 	var mu sync.Mutex // guards t
 	t := s.newTally(ctx, q.DryRun)
-	bouncePage := func(_ uint16, page []queue.Target) (failed error) {
+	bouncePage := func(_ uint16, page []query.Target) (failed error) {
 		for _, target := range page {
 			e, refusal := queue.Effect{ID: target.Message.Accepted.ID, Skipped: queue.SkippedFailed}, ""
 			if failed == nil {
@@ -292,12 +296,12 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 	if q.MatchingQuery == "" && !q.DryRun {
 		return changedOne(s.bounce(ctx, to.id, restriction(target), by, q.Reason))
 	}
-	err = bouncePage(to.id.Shard(), []queue.Target{target})
+	err = bouncePage(to.id.Shard(), []query.Target{target})
 	return s.explained(ctx, t), err
 }
 
 // restriction returns the recipients of a target, or nil if it has all that are queued.
-func restriction(t queue.Target) []uint32 {
+func restriction(t query.Target) []uint32 {
 	if t.IsWhole() {
 		return nil
 	}
@@ -306,7 +310,7 @@ func restriction(t queue.Target) []uint32 {
 
 // bounceSelected bounces one of several messages. refusal is set if the queue refuses this message, and err if it
 // is pointless to go on with its shard.
-func (s *Server) bounceSelected(ctx context.Context, t queue.Target, by string, q *api.BounceRequest) (e queue.Effect, refusal string, err error) {
+func (s *Server) bounceSelected(ctx context.Context, t query.Target, by string, q *api.BounceRequest) (e queue.Effect, refusal string, err error) {
 	e = queue.Effect{ID: t.Message.Accepted.ID, Message: t.Message}
 	if t.Partial {
 		e.Recipients = t.Recipients
@@ -327,10 +331,10 @@ func (s *Server) bounceSelected(ctx context.Context, t queue.Target, by string, 
 	switch err = s.bounce(ctx, e.ID, restriction(t), by, q.Reason); {
 	case err == nil:
 		return e, "", nil
-	case errors.Is(err, queue.ErrRefused):
+	case errors.Is(err, edit.ErrRefused):
 		e.Skipped = strings.ReplaceAll(err.Error(), " "+string(e.ID), "") // so that equal reasons are counted together
 		return e, err.Error(), nil
-	case errors.Is(err, queue.ErrNotFound):
+	case errors.Is(err, office.ErrNotFound):
 		e.Skipped = queue.SkippedGone
 	default:
 		if e.Unknown = mayTakeEffect(err); !e.Unknown {

@@ -10,7 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/group"
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
 )
@@ -28,7 +29,7 @@ func summarize(d api.Done) string {
 func TestResultsAndDryRuns(t *testing.T) {
 	h := open(t)
 	s := h.withAudit()
-	client, ctx := s.ClientFor("ann", api.Permissions{Role: string(cluster.RoleOperator)}), t.Context()
+	client, ctx := s.ClientFor("ann", api.Permissions{Role: string(control.RoleOperator)}), t.Context()
 	one, two := h.submit(t, "one.example"), h.submit(t, "two.example")
 	steps := []struct {
 		action    api.Action
@@ -102,7 +103,7 @@ func TestFailedBounceReportsItsCounts(t *testing.T) {
 	lost := h.submit(t, "two.example")
 	h.bounce = func(id mail.MessageID) error {
 		if id == lost {
-			return cluster.ErrUnknownOutcome
+			return group.ErrUnknownOutcome
 		}
 		return nil
 	}

@@ -27,7 +27,10 @@ import (
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -153,7 +156,7 @@ func (h *testNode) submit(t *testing.T, domain string) mail.MessageID {
 	if _, err := u.Write([]byte("Subject: x\r\n\r\nhello\r\n")); err != nil {
 		t.Fatal(err)
 	}
-	id, err := u.Commit(queue.Submission{
+	id, err := u.Commit(intake.Submission{
 		Envelope: mail.Envelope{
 			From:       mail.Address{Local: "a", Domain: "from.example"},
 			Recipients: []mail.Recipient{{Address: mail.Address{Local: "r1", Domain: domain}}, {Address: mail.Address{Local: "r2", Domain: domain}}},
@@ -249,7 +252,7 @@ func TestBulkBounceReportsSkippedMessages(t *testing.T) {
 	one, two := h.submit(t, "one.example"), h.submit(t, "two.example")
 	h.bounce = func(id mail.MessageID) error {
 		if id == two {
-			return fmt.Errorf("%w: %s is being tried", queue.ErrRefused, id)
+			return fmt.Errorf("%w: %s is being tried", edit.ErrRefused, id)
 		}
 		return nil
 	}
@@ -337,7 +340,7 @@ func (h *testNode) deliver(t *testing.T, id mail.MessageID) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	claimed := make(chan error, 1)
-	err := h.queue.RunLeaders(ctx, func(ctx context.Context, o *queue.Leader) {
+	err := h.queue.RunLeaders(ctx, func(ctx context.Context, o *office.Leader) {
 		if o.Shard() != id.Shard() {
 			<-ctx.Done()
 			return

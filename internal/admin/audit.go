@@ -16,7 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
 )
@@ -112,11 +112,11 @@ const maxDeniedRequest = 16 << 10
 
 // auditDenied adds a request for which the caller lacks the role to the audit log. It includes the details
 // only for operator actions, because an admin's requests may contain secrets.
-func (s *Server) auditDenied(r *http.Request, client caller, required cluster.Role) {
+func (s *Server) auditDenied(r *http.Request, client caller, required control.Role) {
 	p := procedureAt(r.URL.Path)
 	var request []byte
 	body := io.LimitReader(r.Body, maxDeniedRequest)
-	if required == cluster.RoleOperator {
+	if required == control.RoleOperator {
 		request, _ = io.ReadAll(body) // a partial request yields no details
 	}
 	a := describeRequest(p, request)

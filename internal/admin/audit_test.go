@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
 )
@@ -52,7 +52,7 @@ func TestEveryProcedureIsAudited(t *testing.T) {
 func TestReadsAreAudited(t *testing.T) {
 	h := open(t)
 	s, ctx, id := h.withAudit(), t.Context(), h.submit(t, "to.example")
-	viewer, team := s.ClientFor("vera", api.Permissions{Role: string(cluster.RoleViewer)}), s.ClientFor("tom", api.Permissions{View: []string{"client:192.0.2.1"}})
+	viewer, team := s.ClientFor("vera", api.Permissions{Role: string(control.RoleViewer)}), s.ClientFor("tom", api.Permissions{View: []string{"client:192.0.2.1"}})
 	ignore := func(*api.Event) error { return nil }
 	for limit := range 3 { // a refresh, or another page
 		_, _ = viewer.Search(ctx, api.SearchRequest{Query: "r1@to.example", Limit: limit})
@@ -64,7 +64,7 @@ func TestReadsAreAudited(t *testing.T) {
 	_ = team.Events(ctx, api.EventsRequest{ID: id}, ignore)
 	_, _ = team.Show(ctx, api.ShowRequest{ID: id})
 	_, _ = viewer.Search(api.WithoutAudit(ctx), api.SearchRequest{})
-	respond(t, s.authorize(s.Handler(), nil), api.Permissions{Role: string(cluster.RoleAdmin)}, "ConfigurationForecast", `{"text":"password: hunter2","since":"2020-01-01T00:00:00Z"}`)
+	respond(t, s.authorize(s.Handler(), nil), api.Permissions{Role: string(control.RoleAdmin)}, "ConfigurationForecast", `{"text":"password: hunter2","since":"2020-01-01T00:00:00Z"}`)
 	var got []string
 	for _, a := range auditRecords(t, s, "read") {
 		got = append(got, fmt.Sprint(a.By, "|", a.Action, "|", a.Arguments, "|", len(a.Affected), "|", a.Repeats))
@@ -79,7 +79,7 @@ func TestReadsAreAudited(t *testing.T) {
 	if previews := auditRecords(t, s, "admin"); len(previews) == 0 || strings.Contains(fmt.Sprint(previews), "hunter2") {
 		t.Errorf("records of the preview = %+v, want some, without the configuration", previews)
 	}
-	if _, err := s.ClientFor("otto", api.Permissions{Role: string(cluster.RoleOperator)}).ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, ID: id}); err != nil {
+	if _, err := s.ClientFor("otto", api.Permissions{Role: string(control.RoleOperator)}).ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, ID: id}); err != nil {
 		t.Fatal(err)
 	}
 	if own, err := team.Audit(ctx, api.AuditRequest{}); err != nil || len(own.Records) != 1 || own.Records[0].By != "otto" || own.Records[0].Number != 0 {
@@ -97,7 +97,7 @@ func TestRevokingAName(t *testing.T) {
 		return map[string]WebUser{"Lena": KnownWebUser, "sso": PossibleWebUser}[name]
 	})
 	wait(t, func() bool { return h.node.Map().Level >= revocationLevel })
-	client := s.ClientFor("root", api.Permissions{Role: string(cluster.RoleAdmin)})
+	client := s.ClientFor("root", api.Permissions{Role: string(control.RoleAdmin)})
 	for _, q := range []api.AccessRequest{{Name: "lena", Role: "admin"}, {Name: "spare", Role: "admin", By: "lena"}} {
 		if _, err := client.Grant(ctx, q); err != nil {
 			t.Fatal(err)

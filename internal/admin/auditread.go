@@ -12,7 +12,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
-	"quorumta/queue"
+	"quorumta/queue/query"
 	"quorumta/queue/search/words"
 )
 
@@ -101,7 +101,7 @@ func (s *Server) followAudit(ctx context.Context, q *api.AuditFollowRequest) (*a
 	case s.records.Audit == nil:
 		return nil, refused("this node has no audit log; query another node")
 	case s.node.Map().Level == 0: // a new cluster chooses its format version within seconds
-		return nil, queue.ErrNoMap
+		return nil, query.ErrNoMap
 	}
 	deadline := time.Now().Add(time.Duration(min(q.WaitSeconds, int(maxWait/time.Second))) * time.Second)
 	for {

@@ -8,6 +8,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/panics"
 	"quorumta/queue"
+	"quorumta/queue/office"
 )
 
 // maxConcurrentChanges is the number of changes that changeEach lets share log entries.
@@ -27,7 +28,7 @@ func changeEach[T any](done *api.Done, items []T, change func(T) error) (failed 
 			switch {
 			case err == nil:
 				done.AddChanged(1)
-			case errors.Is(err, queue.ErrNotFound):
+			case errors.Is(err, office.ErrNotFound):
 				done.Add(*api.Unchanged("no longer exists"))
 			case mayTakeEffect(err):
 				done.AddUnknown(1)

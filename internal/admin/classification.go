@@ -1,13 +1,13 @@
 package admin
 
 import (
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/audit"
 )
 
 // classification says who may call a procedure, and how a call is audited.
 type classification struct {
-	role cluster.Role
+	role control.Role
 	// changes is set if a call can change the cluster.
 	changes bool
 	// logged is set if a call is written to the node's log.
@@ -20,44 +20,44 @@ type classification struct {
 }
 
 // status classifies a procedure that changes nothing and shows no single message. It is not audited.
-func status(role cluster.Role) classification {
-	return classification{role: role, logged: role != cluster.RoleViewer}
+func status(role control.Role) classification {
+	return classification{role: role, logged: role != control.RoleViewer}
 }
 
 // preparation classifies a step of an admin's command that has no effect until an audited procedure follows.
 func preparation(command string) classification {
-	return classification{role: cluster.RoleAdmin, command: command}
+	return classification{role: control.RoleAdmin, command: command}
 }
 
 // read classifies a procedure that shows a viewer messages, addresses or history.
 func read(command string) classification {
-	return classification{role: cluster.RoleViewer, class: audit.Read, command: command}
+	return classification{role: control.RoleViewer, class: audit.Read, command: command}
 }
 
 // operatorRead is like read for a procedure that viewers may not call.
 func operatorRead(command string) classification {
-	return classification{role: cluster.RoleOperator, class: audit.Read, command: command}
+	return classification{role: control.RoleOperator, class: audit.Read, command: command}
 }
 
 // disclose classifies a procedure that changes nothing, but gives an admin content or secrets. Reads cannot evict
 // its records.
 func disclose(command string) classification {
-	return classification{role: cluster.RoleAdmin, logged: true, class: audit.Admin, command: command}
+	return classification{role: control.RoleAdmin, logged: true, class: audit.Admin, command: command}
 }
 
 // change classifies a procedure that changes anything but messages.
-func change(role cluster.Role, command string) classification {
+func change(role control.Role, command string) classification {
 	return classification{role: role, changes: true, logged: true, class: audit.Admin, command: command}
 }
 
 // changeMail classifies a procedure with which an operator changes messages.
 func changeMail(command string) classification {
-	return classification{role: cluster.RoleOperator, changes: true, logged: true, class: audit.Mail, command: command}
+	return classification{role: control.RoleOperator, changes: true, logged: true, class: audit.Mail, command: command}
 }
 
 // forAdmins returns c with the admin role.
 func (c classification) forAdmins() classification {
-	c.role = cluster.RoleAdmin
+	c.role = control.RoleAdmin
 	return c
 }
 

@@ -9,8 +9,8 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/clients"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 )
 
 const (
@@ -39,9 +39,9 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 	if scope := s.scope(ctx); scope != nil {
 		out.Applications = scope.Apps
 	}
-	var span queue.Span
+	var span query.Span
 	if q.Since != nil && q.Since.Unix() > 0 {
-		span.From = queue.FirstID(q.Since.Time)
+		span.From = query.FirstID(q.Since.Time)
 	}
 	tally := clients.NewTally(cmp.Or(q.MaxSenders, defaultMaxSenders))
 	if out.Missing, err = s.tallyHistory(ctx, span, &selected, tally); err != nil {
@@ -65,9 +65,9 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 }
 
 // tallyHistory adds the selected messages of a span to tally, and returns the reasons why some may be missing.
-func (s *Server) tallyHistory(ctx context.Context, span queue.Span, selected *clients.Selection, tally *clients.Tally) (missing []string, err error) {
+func (s *Server) tallyHistory(ctx context.Context, span query.Span, selected *clients.Selection, tally *clients.Tally) (missing []string, err error) {
 	scope, scanned := s.scope(ctx), 0
-	stale, err := s.queue.Histories(ctx, span, func(h *queue.History) error {
+	stale, err := s.queue.Histories(ctx, span, func(h *query.History) error {
 		if scanned++; scanned%scanBatch == 0 && s.queue.Strain() > scanPause {
 			select {
 			case <-time.After(scanPause):
@@ -82,7 +82,7 @@ func (s *Server) tallyHistory(ctx context.Context, span queue.Span, selected *cl
 		if tally.Full() {
 			missing = append(missing, "there are too many clients and senders, so it omits the mail after "+
 				at.UTC().Format(time.RFC3339)+"; select a listener, a network or a shorter period")
-			return queue.ErrStopScan
+			return query.ErrStopScan
 		}
 		if visible := s.view(ctx, h.Records[:1], nil).History; len(visible) > 0 {
 			tally.Add(visible[0].Event.(*event.Accepted), at)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
 )
@@ -13,7 +13,7 @@ import (
 func TestOnlyConfirmedDeadLettersChange(t *testing.T) {
 	h := open(t)
 	s := h.withAudit()
-	client := s.ClientFor("lena", api.Permissions{Role: string(cluster.RoleOperator)})
+	client := s.ClientFor("lena", api.Permissions{Role: string(control.RoleOperator)})
 	for wording, act := range map[string]func(c api.Confirmation, dryRun bool) (api.Done, error){
 		"resent": func(c api.Confirmation, dryRun bool) (api.Done, error) {
 			return client.ResendAll(t.Context(), api.ResendAllRequest{Selection: api.Selection{App: "resent"}, Only: api.OnlyDeadLetters, Confirmation: c, DryRun: dryRun})
@@ -44,7 +44,7 @@ func TestOnlyConfirmedDeadLettersChange(t *testing.T) {
 func TestBatchHasOneRecordThatItsWordingFinds(t *testing.T) {
 	h := open(t)
 	s := h.withAudit()
-	client := s.ClientFor("lena", api.Permissions{Role: string(cluster.RoleOperator)})
+	client := s.ClientFor("lena", api.Permissions{Role: string(control.RoleOperator)})
 	ctx, end := s.BatchRecords(t.Context())
 	for range 3 {
 		q := api.ActionRequest{Action: api.ActionHold, ID: h.submit(t, "to.example")}

@@ -9,12 +9,12 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
 	"quorumta/mail/encoded"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
-// phases holds the API name of each state.Phase.
+// phases holds the API name of each roster.Phase.
 var phases = []string{"pending", "in_flight", "delivered", "failed", "expired", "removed", "bounced", "expanded", "held"}
 
 // enumName returns names[v], or v in decimal if it is out of range.
@@ -28,7 +28,7 @@ func enumName[T ~uint8](names []string, v T) string {
 // toAPIMessage converts a queued message to its API form, with its state as of now.
 func toAPIMessage(m *state.Message, now time.Time) api.Message {
 	out := api.Message{
-		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: queue.State(m, now), From: m.Accepted.Envelope.From.String(),
+		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: query.State(m, now), From: m.Accepted.Envelope.From.String(),
 		Size: m.Accepted.Size, HeaderID: m.Accepted.HeaderID, Subject: encoded.Words(m.Accepted.Subject),
 		Client: m.Accepted.Client.IP, Cause: m.Accepted.Cause, Owner: m.Accepted.Owner().String(),
 		Held: m.Held, HeldBy: m.HeldBy, HeldReason: m.HeldWhy, Restored: m.Suspended, Attempts: m.Attempts,

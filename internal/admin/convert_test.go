@@ -9,6 +9,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // Per-recipient policy actions appear in the history and on queued recipients, without taint markers.
@@ -25,7 +26,7 @@ func TestTreatmentsAreShown(t *testing.T) {
 	if err != nil || !strings.Contains(string(text), `"treatments":[{"to":["b@x"],"rule":"junk","vars":{"v":"a,b"}},`+query+`]`) {
 		t.Errorf("accepted event = %s, %v, want both treatments", text, err)
 	}
-	m := &state.Message{Accepted: *e, Recipients: []state.Recipient{{Recipient: to("a"), Phase: state.Held}, {Recipient: to("b")}}}
+	m := &state.Message{Accepted: *e, Recipients: []roster.Recipient{{Recipient: to("a"), Phase: roster.Held}, {Recipient: to("b")}}}
 	text, err = json.Marshal(toAPIMessage(m, time.Now()).Recipients)
 	if err != nil || !strings.HasPrefix(string(text), `[{"address":"a@x","state":"held","treatments":[`+query+`]},{"address":"b@x","state":"pending",`) ||
 		!strings.HasSuffix(string(text), `"treatments":[{"rule":"junk","vars":{"v":"a,b"}},`+query+`]}]`) {

@@ -9,6 +9,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/query"
 )
 
 // countMessages returns the number of queued messages by state, optionally restricted to a selection and
@@ -21,7 +22,7 @@ func (s *Server) countMessages(ctx context.Context, q *api.CountRequest) (*api.T
 	if err != nil {
 		return nil, err
 	}
-	if selected == (queue.Selection{}) && q.By == "" {
+	if selected == (query.Selection{}) && q.By == "" {
 		t, err := s.queue.Count(ctx)
 		return toAPITotals(&t), err
 	}
@@ -31,7 +32,7 @@ func (s *Server) countMessages(ctx context.Context, q *api.CountRequest) (*api.T
 
 // ToAPITotals converts queue counts to their API form. Unless by is "", it includes the age distribution of up to
 // limit groups (0 means 100).
-func ToAPITotals(c *queue.SelectionCounts, by string, limit int) *api.Totals {
+func ToAPITotals(c *query.SelectionCounts, by string, limit int) *api.Totals {
 	out := toAPITotals(&c.Totals)
 	if by != "" {
 		out.Ages = toAPIAges(c.Groups, by, cmp.Or(limit, 100))
@@ -43,7 +44,7 @@ func ToAPITotals(c *queue.SelectionCounts, by string, limit int) *api.Totals {
 const maxGroups = 100_000
 
 // toAPITotals converts queue totals to their API form.
-func toAPITotals(t *queue.Totals) *api.Totals {
+func toAPITotals(t *query.Totals) *api.Totals {
 	out := &api.Totals{
 		Total: t.Total, Due: t.Due, Deferred: t.Deferred, Held: t.Held, InFlight: t.InFlight, Restored: t.Restored, Stale: t.Stale,
 	}
@@ -55,7 +56,7 @@ func toAPITotals(t *queue.Totals) *api.Totals {
 
 // toAPIAges converts age groups to their API form. It lists the first limit groups, but the column totals
 // cover all of them.
-func toAPIAges(groups []queue.AgeGroup, by string, limit int) *api.Ages {
+func toAPIAges(groups []query.Group, by string, limit int) *api.Ages {
 	out := &api.Ages{By: by, Groups: []api.AgeGroup{}, Recipients: make([]uint64, len(queue.AgeBounds())+1)}
 	for _, bound := range queue.AgeBounds() {
 		out.Minutes = append(out.Minutes, int(bound/time.Minute))
@@ -116,7 +117,7 @@ func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.Out
 	case q.Limit < 0 || q.Limit > maxLimit:
 		return nil, invalid("the limit must be between 0 and %d", maxLimit)
 	}
-	counted, err := s.queue.Outcomes(ctx, queue.Outcomes{From: from, Until: until, Domain: mail.Fold(q.Domain), Each: q.Limit > 0})
+	counted, err := s.queue.Outcomes(ctx, query.Outcomes{From: from, Until: until, Domain: mail.Fold(q.Domain), Each: q.Limit > 0})
 	if err != nil {
 		return nil, err
 	}

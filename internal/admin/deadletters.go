@@ -13,6 +13,8 @@ import (
 	"quorumta/mail/encoded"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -20,7 +22,7 @@ import (
 const maxDeadLetterRecipients = 5
 
 // toAPIRetained converts a retained message, with up to limit of its selected recipients.
-func toAPIRetained(m *queue.Retained, limit int) api.Message {
+func toAPIRetained(m *query.Retained, limit int) api.Message {
 	a := m.History.Accepted()
 	out := api.Message{
 		ID: a.ID, At: api.Time{Time: m.History.Records[0].At}, From: a.Envelope.From.String(), Size: a.Size,
@@ -42,7 +44,7 @@ func toAPIRetained(m *queue.Retained, limit int) api.Message {
 }
 
 // addRetained counts a retained message that is changed, and lists it in a dry run.
-func (t *tally) addRetained(m *queue.Retained) {
+func (t *tally) addRetained(m *query.Retained) {
 	t.AddChanged(1)
 	t.listID(m)
 	if m.Partial {
@@ -55,14 +57,14 @@ func (t *tally) addRetained(m *queue.Retained) {
 }
 
 // listID adds a changed message to Done.IDs, if the caller wants them.
-func (t *tally) listID(m *queue.Retained) {
+func (t *tally) listID(m *query.Retained) {
 	if t.listIDs {
 		t.Add(api.Done{IDs: []mail.MessageID{m.History.Records[0].ID}})
 	}
 }
 
 // selectedAddresses returns the addresses of the selected recipients of a retained message.
-func selectedAddresses(m *queue.Retained) (addresses []string) {
+func selectedAddresses(m *query.Retained) (addresses []string) {
 	to := historyRecipients(m.History.Records)
 	for _, n := range m.Recipients {
 		addresses = append(addresses, recipientAddress(to, n))
@@ -71,8 +73,8 @@ func selectedAddresses(m *queue.Retained) (addresses []string) {
 }
 
 // retainedQuery returns the query for some recipients of the target's retained messages.
-func (t target) retainedQuery(only queue.RecipientFilter) (queue.RetainedQuery, error) {
-	q := queue.RetainedQuery{ID: t.id, Selection: t.selection, Only: only}
+func (t target) retainedQuery(only query.RecipientFilter) (query.RetainedQuery, error) {
+	q := query.RetainedQuery{ID: t.id, Selection: t.selection, Only: only}
 	if err := q.Validate(); err != nil {
 		return q, invalid("%v", err)
 	}
@@ -88,12 +90,12 @@ func (s *Server) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) 
 	if err != nil {
 		return nil, err
 	}
-	query, err := target{selection: selection}.retainedQuery(queue.DeadLetterRecipients)
+	filter, err := target{selection: selection}.retainedQuery(query.DeadLetterRecipients)
 	if err != nil {
 		return nil, err
 	}
 	out := &api.DeadLetters{Messages: []api.DeadLetter{}}
-	err = s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
+	err = s.queue.EachRetained(ctx, filter, func(page []query.Retained) error {
 		out.Total += len(page)
 		for _, m := range page {
 			out.Messages = append(out.Messages, api.DeadLetter{
@@ -111,11 +113,11 @@ func (s *Server) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) 
 // dismissDeadLetters deletes one dead letter or the selected ones.
 func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) (*api.Done, error) {
 	by := actorName(ctx, q.By)
-	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.retainedVisitor(queue.DeadLetterRecipients))
+	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.retainedVisitor(query.DeadLetterRecipients))
 	if err != nil {
 		return nil, err
 	}
-	query, err := to.retainedQuery(queue.DeadLetterRecipients)
+	filter, err := to.retainedQuery(query.DeadLetterRecipients)
 	if err != nil {
 		return nil, err
 	}
@@ -123,9 +125,9 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 	t.listIDs = q.ListIDs || !q.DryRun // for the audit record
 	excludes := q.Exclusion()
 	// The retention for other recipients, or for bounces that are still queued, does not end.
-	isPartial := func(m queue.Retained) bool { return to.id == "" && (m.Partial || m.Undelivered.Waiting > 0) }
+	isPartial := func(m query.Retained) bool { return to.id == "" && (m.Partial || m.Undelivered.Waiting > 0) }
 	var mu sync.Mutex // guards t while changeEach runs
-	dismiss := func(m queue.Retained) error {
+	dismiss := func(m query.Retained) error {
 		var only []uint32
 		if isPartial(m) {
 			only = m.Recipients
@@ -141,8 +143,8 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 		}
 		return nil
 	}
-	err = s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
-		var dismissed []queue.Retained
+	err = s.queue.EachRetained(ctx, filter, func(page []query.Retained) error {
+		var dismissed []query.Retained
 		for _, m := range page {
 			switch {
 			case excludes(m.Undelivered.ID):
@@ -159,7 +161,7 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 		return changeEach(t.Done, dismissed, dismiss)
 	})
 	if err == nil && to.id != "" && t.Matched == 0 {
-		return nil, fmt.Errorf("%w among the dead letters: %s", queue.ErrNotFound, to.id)
+		return nil, fmt.Errorf("%w among the dead letters: %s", office.ErrNotFound, to.id)
 	}
 	return partialResult(t.Done, err)
 }
@@ -169,11 +171,11 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Done, error) {
 	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Excludes: q.Exclusion()}
 	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOuts(ctx, history) }
-	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All, s.retainedVisitor(queue.RecipientFilter(q.Only)))
+	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All, s.retainedVisitor(query.RecipientFilter(q.Only)))
 	if err != nil {
 		return nil, err
 	}
-	r.Query, err = to.retainedQuery(queue.RecipientFilter(q.Only))
+	r.Query, err = to.retainedQuery(query.RecipientFilter(q.Only))
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +194,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 	switch {
 	case err != nil || t.Matched > 0:
 		return partialResult(t.Done, err)
-	case to.id == "" && queue.RecipientFilter(q.Only) == queue.DeadLetterRecipients:
+	case to.id == "" && query.RecipientFilter(q.Only) == query.DeadLetterRecipients:
 		t.Warn("no dead letters match; any that were already resent or dismissed have left the list")
 		return t.Done, nil
 	case to.id == "":

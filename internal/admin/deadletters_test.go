@@ -8,6 +8,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // addDeadLetter gives an application a dead letter with a recipient in each of two domains.
@@ -23,7 +24,7 @@ func (h *testNode) addDeadLetter(t *testing.T, application string) mail.MessageI
 	to := []mail.Recipient{{Address: mail.Address{Local: "r", Domain: "one.example"}}, {Address: mail.Address{Local: "r", Domain: "two.example"}}}
 	u, err := h.queue.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
 	check(err)
-	id, err := u.Commit(queue.Submission{Envelope: mail.Envelope{From: from, Recipients: to}, Assigned: mail.NamedApplication(application)})
+	id, err := u.Commit(intake.Submission{Envelope: mail.Envelope{From: from, Recipients: to}, Assigned: mail.NamedApplication(application)})
 	check(err)
 	bounce := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: from}}}, Content: []byte("x")}
 	check(h.queue.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{0, 1}}}, Report: bounce}))

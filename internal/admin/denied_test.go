@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 )
 
@@ -40,7 +40,7 @@ func TestRollbacksAreFoundInAuditLog(t *testing.T) {
 func TestDeniedRequestsAreAudited(t *testing.T) {
 	h := open(t)
 	s := h.withAudit()
-	viewer, id := s.ClientFor("watcher", api.Permissions{Role: string(cluster.RoleViewer)}), h.submit(t, "to.example")
+	viewer, id := s.ClientFor("watcher", api.Permissions{Role: string(control.RoleViewer)}), h.submit(t, "to.example")
 	_, _ = viewer.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionRemove, ID: id, By: "lena", Reason: "tidy"})
 	_, _ = viewer.Grant(t.Context(), api.AccessRequest{Name: "secret", Role: "admin"})
 	_, _ = s.ClientFor("nobody", api.Permissions{Role: string("")}).ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id})
@@ -63,11 +63,11 @@ func TestDeniedRequestsAreAudited(t *testing.T) {
 func TestDeniedConfigurationCommandsAreNamed(t *testing.T) {
 	h := open(t)
 	s := h.withAudit()
-	_, _ = s.ClientFor("a", api.Permissions{Role: string(cluster.RoleViewer)}).Push(t.Context(), api.PushRequest{Text: "secret"})
-	_, _ = s.ClientFor("b", api.Permissions{Role: string(cluster.RoleViewer)}).Push(t.Context(), api.PushRequest{Number: 3})
-	_, _ = s.ClientFor("c", api.Permissions{Role: string(cluster.RoleViewer)}).Confirm(t.Context(), api.ConfirmRequest{Number: 3})
-	_, _ = s.ClientFor("d", api.Permissions{Role: string(cluster.RoleViewer)}).Confirm(t.Context(), api.ConfirmRequest{Rollback: true})
-	_ = s.ClientFor("e", api.Permissions{Role: string(cluster.RoleViewer)}).Preview(t.Context(), api.ForecastRequest{}, func(*api.ForecastPart) error { return nil })
+	_, _ = s.ClientFor("a", api.Permissions{Role: string(control.RoleViewer)}).Push(t.Context(), api.PushRequest{Text: "secret"})
+	_, _ = s.ClientFor("b", api.Permissions{Role: string(control.RoleViewer)}).Push(t.Context(), api.PushRequest{Number: 3})
+	_, _ = s.ClientFor("c", api.Permissions{Role: string(control.RoleViewer)}).Confirm(t.Context(), api.ConfirmRequest{Number: 3})
+	_, _ = s.ClientFor("d", api.Permissions{Role: string(control.RoleViewer)}).Confirm(t.Context(), api.ConfirmRequest{Rollback: true})
+	_ = s.ClientFor("e", api.Permissions{Role: string(control.RoleViewer)}).Preview(t.Context(), api.ForecastRequest{}, func(*api.ForecastPart) error { return nil })
 	want := map[string]string{"a": "push", "b": "back", "c": "confirm", "d": "back", "e": "diff --since"}
 	wait(t, func() bool { return len(auditRecords(t, s)) == len(want) })
 	for _, a := range auditRecords(t, s) {

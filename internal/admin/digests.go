@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"sync"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/encryption"
 	"quorumta/queue/state"
@@ -43,7 +43,7 @@ func (s *Server) newDigestKey() digestKey {
 
 // digestKeyFor returns the digestKey for the caller of a request.
 func (s *Server) digestKeyFor(ctx context.Context) digestKey {
-	if callerOf(ctx).HasRole(string(cluster.RoleAdmin)) {
+	if callerOf(ctx).HasRole(string(control.RoleAdmin)) {
 		return digestKey{}
 	}
 	return s.newDigestKey()
@@ -138,7 +138,7 @@ func (s *Server) keyedReplicaDigests(ctx context.Context, q *api.DigestRequest) 
 func visibleEvents(ctx context.Context, r state.Record, to []string) []api.Event {
 	events := toAPIEvents(r, to)
 	for i := range events {
-		if a := events[i].Acceptance; a != nil && !callerOf(ctx).HasRole(string(cluster.RoleAdmin)) {
+		if a := events[i].Acceptance; a != nil && !callerOf(ctx).HasRole(string(control.RoleAdmin)) {
 			a.Digest = ""
 		}
 	}

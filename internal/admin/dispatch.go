@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
 )
@@ -58,7 +58,7 @@ func procedureAt(path string) *procedure {
 			return p
 		}
 	}
-	return &procedure{name: "an admin request", classification: classification{role: cluster.RoleAdmin}}
+	return &procedure{name: "an admin request", classification: classification{role: control.RoleAdmin}}
 }
 
 // path returns the request path of p.

@@ -8,6 +8,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
 )
 
@@ -42,7 +43,7 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.D
 }
 
 // checkNewRecipients returns an error if an edit adds a recipient that has opted out.
-func (s *Server) checkNewRecipients(ctx context.Context, id mail.MessageID, w queue.EditRequest) error {
+func (s *Server) checkNewRecipients(ctx context.Context, id mail.MessageID, w edit.Request) error {
 	to := slices.Clone(w.Add)
 	for _, r := range w.Replace {
 		to = append(to, r.New)
@@ -52,13 +53,13 @@ func (s *Server) checkNewRecipients(ctx context.Context, id mail.MessageID, w qu
 	}
 	_, skipped, err := s.splitOptOuts(ctx, id, to)
 	if skipped.count > 0 {
-		return fmt.Errorf("%w: it adds %s", queue.ErrRefused, skipped.describe())
+		return fmt.Errorf("%w: it adds %s", edit.ErrRefused, skipped.describe())
 	}
 	return err
 }
 
 // parseEdit parses the addresses in an edit request and returns the first error.
-func parseEdit(q *api.EditRequest) (w queue.EditRequest, err error) {
+func parseEdit(q *api.EditRequest) (w edit.Request, err error) {
 	read := func(text string) mail.Address {
 		a, parseErr := mail.ParseAddress(text)
 		if err != nil {
@@ -79,7 +80,7 @@ func parseEdit(q *api.EditRequest) (w queue.EditRequest, err error) {
 		w.Add = append(w.Add, read(text))
 	}
 	for _, r := range q.Replace {
-		w.Replace = append(w.Replace, queue.Replacement{Old: read(r.Old), New: read(r.New)})
+		w.Replace = append(w.Replace, edit.Replacement{Old: read(r.Old), New: read(r.New)})
 	}
 	return w, err
 }

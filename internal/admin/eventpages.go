@@ -9,7 +9,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/query"
 )
 
 const (
@@ -27,7 +27,7 @@ type eventCursor struct {
 	// read. Both are in Unix milliseconds.
 	Since        int64                          `json:"since"`
 	CompleteFrom int64                          `json:"whole"`
-	Positions    map[uint16]queue.HistoryCursor `json:"marks"`
+	Positions    map[uint16]query.HistoryCursor `json:"marks"`
 }
 
 // String encodes the cursor as base64url JSON.
@@ -39,7 +39,7 @@ func (c *eventCursor) String() string {
 // parseCursor decodes the request's cursor, or creates an initial one. It fails if the cursor is invalid or if
 // events after it may have expired.
 func (s *Server) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
-	c := &eventCursor{Positions: map[uint16]queue.HistoryCursor{}}
+	c := &eventCursor{Positions: map[uint16]query.HistoryCursor{}}
 	if q.Cursor == "" {
 		c.CompleteFrom = s.queue.HistoryBegins().UnixMilli()
 		if q.Since != nil {
@@ -97,7 +97,7 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 }
 
 // numberedEvents converts new records to API events, each with a unique number.
-func (s *Server) numberedEvents(ctx context.Context, list []queue.HistoryUpdate) []api.Numbered {
+func (s *Server) numberedEvents(ctx context.Context, list []query.HistoryUpdate) []api.Numbered {
 	events := []api.Numbered{}
 	for _, n := range list {
 		view := s.view(ctx, n.History.Records, nil)

@@ -12,8 +12,8 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/literal"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
@@ -170,13 +170,13 @@ func (s *eventStream) eachHistory(ctx context.Context, id mail.MessageID, f func
 // scanHistories is eachHistory for a request that names no message and no address, for which a search would save
 // nothing.
 func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) error) (missing []string, err error) {
-	span := queue.Span{Since: timeOrZero(s.request.Since)}
+	span := query.Span{Since: timeOrZero(s.request.Since)}
 	until := s.request.Until
 	if until != nil {
-		span.Before = queue.FirstID(until.Add(maxIDLead))
+		span.Before = query.FirstID(until.Add(maxIDLead))
 	}
 	scope := s.server.scope(ctx)
-	return s.server.queue.AvailableHistories(ctx, span, func(h *queue.History) error {
+	return s.server.queue.AvailableHistories(ctx, span, func(h *query.History) error {
 		accepted, last := h.Records[0].At, h.Records[len(h.Records)-1].At
 		if last.Before(span.Since) || (until != nil && !accepted.Before(until.Time)) || !search.InScope(scope, h.Accepted()) {
 			return nil

@@ -11,15 +11,15 @@ import (
 	"unicode/utf8"
 
 	"quorumta/internal/admin/api"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
 )
 
 // checkQueryForChange returns an error if the query of q could select more mail than was meant. selected is the parsed
 // form of q. If visit is nil, the check does not depend on the mail that exists.
-func checkQueryForChange(ctx context.Context, q api.Selection, selected queue.Selection, visit mailVisitor) error {
+func checkQueryForChange(ctx context.Context, q api.Selection, selected query.Selection, visit mailVisitor) error {
 	location, err := parseZone(q.Zone)
 	if err != nil {
 		return err
@@ -45,8 +45,8 @@ func checkQueryForChange(ctx context.Context, q api.Selection, selected queue.Se
 
 // checkExclusion returns an error if excluding t spares no mail, although a search for t shows some of the selected mail
 // as partial matches.
-func checkExclusion(ctx context.Context, t words.Term, selected queue.Selection, visit mailVisitor) error {
-	exact := queue.Selection{Query: &words.Query{Terms: []words.Term{t}}, Scope: selected.Scope}
+func checkExclusion(ctx context.Context, t words.Term, selected query.Selection, visit mailVisitor) error {
+	exact := query.Selection{Query: &words.Query{Terms: []words.Term{t}}, Scope: selected.Scope}
 	if spared, err := visit.find(ctx, exact, func(a *event.Accepted, _ []string) string { return string(a.ID) }); spared != "" || err != nil {
 		return err
 	}
@@ -107,10 +107,10 @@ func mayAbbreviate(t words.Term, name string) bool {
 }
 
 // mailVisitor calls f, possibly concurrently, with each selected message and its recipients.
-type mailVisitor func(ctx context.Context, selected queue.Selection, f func(a *event.Accepted, recipients []string)) error
+type mailVisitor func(ctx context.Context, selected query.Selection, f func(a *event.Accepted, recipients []string)) error
 
 // find returns a result of match that is not "", or "" if no selected message has one.
-func (visit mailVisitor) find(ctx context.Context, selected queue.Selection, match func(*event.Accepted, []string) string) (string, error) {
+func (visit mailVisitor) find(ctx context.Context, selected query.Selection, match func(*event.Accepted, []string) string) (string, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var found atomic.Pointer[string]
@@ -127,7 +127,7 @@ func (visit mailVisitor) find(ctx context.Context, selected queue.Selection, mat
 }
 
 // visitQueued is the mailVisitor for queued mail.
-func (s *Server) visitQueued(ctx context.Context, selected queue.Selection, f func(*event.Accepted, []string)) error {
+func (s *Server) visitQueued(ctx context.Context, selected query.Selection, f func(*event.Accepted, []string)) error {
 	return s.queue.EachSelected(ctx, selected, func(_ uint16, page []*state.Message) error {
 		for _, m := range page {
 			var recipients []string
@@ -144,13 +144,13 @@ func (s *Server) visitQueued(ctx context.Context, selected queue.Selection, f fu
 }
 
 // retainedVisitor returns the mailVisitor for the retained messages with some kind of recipients.
-func (s *Server) retainedVisitor(only queue.RecipientFilter) mailVisitor {
-	return func(ctx context.Context, selected queue.Selection, f func(*event.Accepted, []string)) error {
-		query, err := target{selection: selected}.retainedQuery(only)
+func (s *Server) retainedVisitor(only query.RecipientFilter) mailVisitor {
+	return func(ctx context.Context, selected query.Selection, f func(*event.Accepted, []string)) error {
+		filter, err := target{selection: selected}.retainedQuery(only)
 		if err != nil {
 			return err
 		}
-		return s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
+		return s.queue.EachRetained(ctx, filter, func(page []query.Retained) error {
 			for _, m := range page {
 				var recipients []string
 				for _, r := range RecipientStates(s.view(ctx, m.History.Records, nil).History, nil, time.Time{}) {

@@ -7,7 +7,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
 )
 
@@ -87,7 +87,7 @@ func (s *Server) importMessage(ctx context.Context, q *api.ImportRequest) (*api.
 		hold, events = *held, events[:len(events)-1]
 	}
 	err = s.queue.Import(ctx, a, events[1:], hold)
-	if errors.Is(err, queue.ErrRefused) {
+	if errors.Is(err, edit.ErrRefused) {
 		return rejectedImport(err), nil
 	}
 	return changedOne(err)

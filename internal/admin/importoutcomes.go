@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mailimport/outcomes"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 )
 
 // planOutcomes returns the events that apply the outcomes in a request to its message. There are none unless the
@@ -19,7 +19,7 @@ func (s *Server) planOutcomes(ctx context.Context, q *api.ImportRequest) (mail.M
 		return "", nil, err
 	}
 	m, err := s.queue.Queued(ctx, id)
-	if errors.Is(err, queue.ErrNotFound) {
+	if errors.Is(err, office.ErrNotFound) {
 		return id, nil, nil
 	}
 	if err != nil || !m.Suspended {

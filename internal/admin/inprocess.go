@@ -9,7 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 )
 
@@ -52,7 +52,7 @@ func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.WebLink, error
 	if s.ui.link == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("the web UI is not enabled on this node; add web: {listen: 127.0.0.1:8025, tls: off} to its configuration and restart it"))
 	}
-	return &api.WebLink{URL: s.ui.link(actorName(ctx, ""), string(cluster.RoleAdmin))}, nil
+	return &api.WebLink{URL: s.ui.link(actorName(ctx, ""), string(control.RoleAdmin))}, nil
 }
 
 // ClientFor returns an in-process client for a user who authenticated elsewhere, such as in the web UI. Its requests

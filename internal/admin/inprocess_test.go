@@ -4,14 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 )
 
 func TestInProcessClientsAreAuthorized(t *testing.T) {
 	h := open(t)
 	id := h.submit(t, "b.example")
-	viewer, operator := h.server.ClientFor("ann", api.Permissions{Role: string(cluster.RoleViewer)}), h.server.ClientFor("lena", api.Permissions{Role: string(cluster.RoleOperator)})
+	viewer, operator := h.server.ClientFor("ann", api.Permissions{Role: string(control.RoleViewer)}), h.server.ClientFor("lena", api.Permissions{Role: string(control.RoleOperator)})
 	totals, err := viewer.Count(t.Context(), api.CountRequest{})
 	if err != nil || totals.Total != 1 {
 		t.Errorf("Count() = %+v, %v, want a total of 1", totals, err)

@@ -11,8 +11,8 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/search/words"
 )
 
@@ -33,7 +33,7 @@ func forbidden(format string, args ...any) error {
 func (s *Server) owns(ctx context.Context, id mail.MessageID) (bool, error) {
 	m, records, err := s.queue.Show(ctx, id)
 	switch {
-	case errors.Is(err, queue.ErrNotFound):
+	case errors.Is(err, office.ErrNotFound):
 		return false, nil
 	case err != nil:
 		return false, err
@@ -62,7 +62,7 @@ func (s *Server) checkOwn(ctx context.Context, typed mail.MessageID) error {
 	case err != nil: // nothing has been attempted, so this must not count as an unknown outcome
 		return connect.NewError(connect.CodeUnavailable, errors.New(err.Error()))
 	case !own:
-		return fmt.Errorf("%s: %w", id, queue.ErrNotFound)
+		return fmt.Errorf("%s: %w", id, office.ErrNotFound)
 	}
 	return nil
 }

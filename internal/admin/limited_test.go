@@ -14,12 +14,13 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
@@ -76,7 +77,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 		if _, err := io.WriteString(u, "Subject: "+application+"\r\n\r\nhello\r\n"); err != nil {
 			t.Fatal(err)
 		}
-		id, err := u.Commit(queue.Submission{
+		id, err := u.Commit(intake.Submission{
 			Envelope: mail.Envelope{
 				From:       mail.Address{Local: "a", Domain: domain},
 				Recipients: []mail.Recipient{{Address: mail.Address{Local: "r1", Domain: domain}}, {Address: mail.Address{Local: "r2", Domain: domain}}},
@@ -156,7 +157,7 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 
 	histories := func(ids []mail.MessageID) (all []string) {
 		for _, id := range ids {
-			all = append(all, respond(t, handler, api.Permissions{Role: string(cluster.RoleViewer)}, "QueueShow", `{"id":"`+string(id)+`"}`))
+			all = append(all, respond(t, handler, api.Permissions{Role: string(control.RoleViewer)}, "QueueShow", `{"id":"`+string(id)+`"}`))
 		}
 		return all
 	}

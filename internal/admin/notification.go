@@ -7,8 +7,8 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -48,7 +48,7 @@ func (s *Server) confirmRetention(ctx context.Context, out *api.Show, id mail.Me
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // the history is shown even without a leader
 	defer cancel()
-	_ = s.queue.EachRetained(ctx, queue.RetainedQuery{ID: id}, func(page []queue.Retained) error {
+	_ = s.queue.EachRetained(ctx, query.RetainedQuery{ID: id}, func(page []query.Retained) error {
 		if len(page) == 0 {
 			out.RetainedUntil = nil
 		}

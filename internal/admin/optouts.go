@@ -11,8 +11,8 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -21,7 +21,7 @@ const ComplaintReason = "complaint: "
 
 // IsOptOut reports whether a suppression is the recipient's wish: the application has added it, or a complaint has
 // caused it. The others result from bounces, which may be part of the incident that an operator is repairing.
-func IsOptOut(n queue.Note) bool {
+func IsOptOut(n state.Note) bool {
 	var v SuppressionValue
 	_ = json.Unmarshal([]byte(n.Value), &v) // an unreadable entry counts as an opt-out
 	return v.EventID == "" || strings.HasPrefix(n.Why, ComplaintReason)
@@ -92,7 +92,7 @@ func (s *Server) splitOptOuts(ctx context.Context, id mail.MessageID, to []mail.
 	}
 	history = s.view(ctx, history, nil).History
 	if len(history) == 0 || history[0].Event.Kind() != event.KindAccepted {
-		return nil, skipped, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
+		return nil, skipped, fmt.Errorf("%w: %s", office.ErrNotFound, id)
 	}
 	optedOut, err := s.optOuts(ctx, history)
 	if err != nil {

@@ -7,13 +7,13 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/state"
 )
 
 // suppress adds a suppression, which is automatic if it has an event.
 func (h *testNode) suppress(t *testing.T, key, eventID, reason string) {
 	t.Helper()
-	n := queue.Note{Key: SuppressionKeys + key, Value: fmt.Sprintf(`{"event_id": %q}`, eventID), By: "test", Why: reason}
+	n := state.Note{Key: SuppressionKeys + key, Value: fmt.Sprintf(`{"event_id": %q}`, eventID), By: "test", Why: reason}
 	if err := h.queue.NoteBy(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}

@@ -8,9 +8,12 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
-	"quorumta/queue"
+	"quorumta/internal/system/rpc"
+	"quorumta/queue/intake"
+	"quorumta/queue/notes"
 )
 
 // changesState reports whether a request can change the cluster.
@@ -45,9 +48,9 @@ func isDryRun(request any) bool {
 // mayTakeEffect reports whether a change that returned err may have been made, or may still be. That includes
 // every unanswered RPC and abandoned wait, so that no procedure has to tell them apart.
 func mayTakeEffect(err error) bool {
-	unknown := []error{cluster.ErrUnknownOutcome, queue.ErrCommitUnknown, queue.ErrNoteLocalOnly, context.DeadlineExceeded, context.Canceled}
+	unknown := []error{group.ErrUnknownOutcome, intake.ErrCommitUnknown, notes.ErrLocalOnly, context.DeadlineExceeded, context.Canceled}
 	return slices.ContainsFunc(unknown, func(target error) bool { return errors.Is(err, target) }) ||
-		errors.Is(err, cluster.ErrUnreachable) && !errors.Is(err, cluster.ErrNoMethod)
+		errors.Is(err, wire.ErrUnreachable) && !errors.Is(err, rpc.ErrNoMethod)
 }
 
 // unknownOutcome returns the error that tells a client that a change may take effect despite err.
@@ -59,7 +62,7 @@ func unknownOutcome(err error) error {
 
 // errorText returns the text of an error without its Connect code.
 func errorText(err error) string {
-	if coded, ok := errors.AsType[*connect.Error](err); ok && !errors.Is(err, cluster.ErrUnreachable) {
+	if coded, ok := errors.AsType[*connect.Error](err); ok && !errors.Is(err, wire.ErrUnreachable) {
 		return coded.Message()
 	}
 	return err.Error()

@@ -9,15 +9,17 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
-	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/notes"
 )
 
 func TestUnknownOutcomeReachesClientAndLog(t *testing.T) {
 	for cause, unknown := range map[error]bool{
-		cluster.ErrUnknownOutcome: true, cluster.ErrUnreachable: true, context.DeadlineExceeded: true, queue.ErrNoteLocalOnly: true,
-		asPreconditionError(context.Canceled): true, cluster.ErrNotLeader: false, queue.ErrUnavailable: false,
+		group.ErrUnknownOutcome: true, wire.ErrUnreachable: true, context.DeadlineExceeded: true, notes.ErrLocalOnly: true,
+		asPreconditionError(context.Canceled): true, group.ErrNotLeader: false, intake.ErrUnavailable: false,
 	} {
 		var log strings.Builder
 		s, mux := &Server{log: slog.New(slog.NewTextHandler(&log, nil))}, http.NewServeMux()

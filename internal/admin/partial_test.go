@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"quorumta/internal/admin/api"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // A bulk action reports how many messages it affected, even if a shard fails before it has finished.
@@ -25,7 +25,7 @@ func TestPartialBulkActionReportsItsCount(t *testing.T) {
 		}
 		mux := http.NewServeMux()
 		mux.Handle("/v1/QueueAct", connect.NewUnaryHandler("/v1/QueueAct", func(context.Context, *connect.Request[api.ActionRequest]) (*connect.Response[api.Done], error) {
-			done, err := partialResult(api.Changed(n), queue.ErrUnavailable)
+			done, err := partialResult(api.Changed(n), intake.ErrUnavailable)
 			if err != nil {
 				return nil, withCode(err)
 			}
@@ -35,7 +35,7 @@ func TestPartialBulkActionReportsItsCount(t *testing.T) {
 		go func() { _ = s.Serve(l) }()
 		client := api.DialSocket(socket)
 		got, err := client.ApplyAction(t.Context(), api.ActionRequest{Action: "remove", All: true})
-		if got.Count != n || !errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), queue.ErrUnavailable.Error()) {
+		if got.Count != n || !errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), intake.ErrUnavailable.Error()) {
 			t.Errorf("ApplyAction() = %+v, %v, want %d and ErrNoMajority with the cause", got, err, n)
 		}
 		client.Close()

@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/token"
 	"quorumta/internal/system/panics"
@@ -33,7 +34,7 @@ func callerOf(ctx context.Context) caller {
 }
 
 // PermissionsOf returns the permissions that a grant gives.
-func PermissionsOf(a cluster.Access) api.Permissions {
+func PermissionsOf(a control.Access) api.Permissions {
 	if role, limited := a.Role.Unlimited(); limited {
 		p := api.LimitedTo(string(role), a.Applications)
 		p.Allow(a.Allow, p.Operate)
@@ -50,7 +51,7 @@ func (s *Server) authenticate(r *http.Request) caller {
 	}
 	if r.TLS == nil {
 		principal, _ := r.Context().Value(peerKey{}).(string)
-		return caller{principal, api.Permissions{Role: string(cluster.RoleAdmin)}}
+		return caller{principal, api.Permissions{Role: string(control.RoleAdmin)}}
 	}
 	if len(r.TLS.PeerCertificates) > 0 {
 		cert := r.TLS.PeerCertificates[0]
@@ -87,8 +88,8 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 				s.deny(w, r, principal, required)
 				return
 			}
-			if s.node.Map().Level < cluster.LimitedAccessVersion { // an older member would ignore the limit in an RPC
-				s.writeError(w, r, refused("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", cluster.LimitedAccessVersion))
+			if s.node.Map().Level < control.LimitedAccessVersion { // an older member would ignore the limit in an RPC
+				s.writeError(w, r, refused("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", control.LimitedAccessVersion))
 				return
 			}
 			h, ctx = limited, withScope(ctx, applications)
@@ -109,7 +110,7 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 }
 
 // deny rejects, logs and audits a request for which the caller lacks the required role.
-func (s *Server) deny(w http.ResponseWriter, r *http.Request, principal caller, required cluster.Role) {
+func (s *Server) deny(w http.ResponseWriter, r *http.Request, principal caller, required control.Role) {
 	if principal.IsZero() && r.TLS != nil {
 		s.recordRefusal(principal.name, r.RemoteAddr, "", invalidCredentials, "method", r.URL.Path, "role", "", "needed", string(required))
 		w.Header().Set("Connection", "close")

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/token"
 	"quorumta/internal/test/certs"
@@ -73,7 +73,7 @@ func serveTLS(t *testing.T, h *testNode, log *lines) (address string, ca *certs.
 func TestEveryProcedureNeedsARole(t *testing.T) {
 	mux := (&Server{}).Handler().(*http.ServeMux)
 	for _, method := range []string{"ClusterStatus", "ClusterDigest", "ClusterUpgradeStatus", "QueueList", "QueueCount", "QueueShow", "SiteList", "Events"} {
-		if procedureAt("/v1/"+method).role != cluster.RoleViewer {
+		if procedureAt("/v1/"+method).role != control.RoleViewer {
 			t.Errorf("the role of %s = %q, want the viewer role", method, procedureAt("/v1/"+method).role)
 		}
 	}
@@ -85,7 +85,7 @@ func TestEveryProcedureNeedsARole(t *testing.T) {
 		}
 	}
 	for _, all := range []string{"ClusterToken", "ClusterRemove", "ClusterBackup", "AccessGrant", "AuthorityExchange", "SomethingNew"} {
-		if procedureAt("/v1/"+all).role != cluster.RoleAdmin {
+		if procedureAt("/v1/"+all).role != control.RoleAdmin {
 			t.Errorf("the role of %s = %q, want the admin role", all, procedureAt("/v1/"+all).role)
 		}
 	}
@@ -98,7 +98,7 @@ func TestRoleNames(t *testing.T) {
 	client := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{loopbackCert(t, ca, "admin")}})
 	defer client.Close()
 	wait(t, func() bool { _, err := client.Count(t.Context(), api.CountRequest{}); return err == nil })
-	for name, stored := range map[string]cluster.Role{"viewer": cluster.RoleViewer, "operator": cluster.RoleOperator, "admin": cluster.RoleAdmin} {
+	for name, stored := range map[string]control.Role{"viewer": control.RoleViewer, "operator": control.RoleOperator, "admin": control.RoleAdmin} {
 		if got := api.RoleName(string(stored)); got != name {
 			t.Errorf("%s is shown as %s, want %s", stored, got, name)
 		}

@@ -8,9 +8,10 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // This file reconstructs past states of the queue from the history.
@@ -49,7 +50,7 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, err
 	out := &api.List{Messages: []api.Message{}, Cursor: page.Cursor, Stale: page.Stale}
 	for _, previous := range list {
 		view := s.view(ctx, previous.Records, previous.Message)
-		out.Messages = append(out.Messages, messageAt(queue.PastState{Message: view.Message, Records: view.History}, at))
+		out.Messages = append(out.Messages, messageAt(query.PastState{Message: view.Message, Records: view.History}, at))
 	}
 	return out, nil
 }
@@ -71,7 +72,7 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 	records, m = view.History, view.Message
 	out.Recipients = RecipientStates(slices.DeleteFunc(slices.Clone(records), func(r state.Record) bool { return r.At.After(at) }), m, at)
 	if m != nil {
-		out.Message = new(messageAt(queue.PastState{Message: m, Records: records}, at))
+		out.Message = new(messageAt(query.PastState{Message: m, Records: records}, at))
 	}
 	to := historyRecipients(records)
 	for _, r := range records {
@@ -84,14 +85,14 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 
 // messageAt converts a past state of a message to its API form, with the reason why each recipient was
 // waiting.
-func messageAt(previous queue.PastState, at time.Time) api.Message {
+func messageAt(previous query.PastState, at time.Time) api.Message {
 	out := toAPIMessage(previous.Message, at)
 	for i := range previous.Recipients {
 		r, w := &previous.Recipients[i], &api.WaitReason{}
 		switch {
-		case r.Phase == state.InFlight:
+		case r.Phase == roster.InFlight:
 			w.For = "answer"
-		case r.Phase != state.Pending || previous.Held:
+		case r.Phase != roster.Pending || previous.Held:
 			continue
 		case r.Due.After(at) && r.Tries == 0 && r.Due.Equal(previous.Accepted.Due):
 			w.For, w.Until = "date", optionalTime(r.Due)

@@ -13,7 +13,8 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/state"
+	"quorumta/queue/office"
+	"quorumta/queue/state/roster"
 )
 
 // privilegedActions describes what each privilege permits.
@@ -64,12 +65,12 @@ func (s *Server) loadDestinations(ctx context.Context, typed mail.MessageID) (*d
 		return nil, invalid("%q: %v", typed, err)
 	}
 	_, history, err := s.queue.Show(ctx, id)
-	if err != nil && !errors.Is(err, queue.ErrNotFound) { // nothing has been attempted, so the outcome is not unknown
+	if err != nil && !errors.Is(err, office.ErrNotFound) { // nothing has been attempted, so the outcome is not unknown
 		return nil, connect.NewError(connect.CodeUnavailable, errors.New(err.Error()))
 	}
 	m := destinationsOf(s.view(ctx, history, nil).History)
 	if m.accepted == nil {
-		return nil, fmt.Errorf("%s: %w", id, queue.ErrNotFound)
+		return nil, fmt.Errorf("%s: %w", id, office.ErrNotFound)
 	}
 	return m, nil
 }
@@ -95,7 +96,7 @@ func warnOfKeptQuarantine(done *api.Done, c queue.Change, e queue.Effect) {
 	if c.Act != queue.ActionRelease || e.Skipped != "" || slices.Contains(done.Warnings, warning) {
 		return
 	}
-	isHeld := func(r state.Recipient) bool { return r.IsQuarantined() && !r.Copy }
+	isHeld := func(r roster.Recipient) bool { return r.IsQuarantined() && !r.Copy }
 	if slices.ContainsFunc(e.Message.Recipients, isHeld) && c.KeepQuarantine(e.Message) {
 		done.Warn(warning)
 	}

@@ -13,7 +13,8 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/state"
+	"quorumta/queue/intake"
+	"quorumta/queue/state/roster"
 )
 
 // submitToTwo queues a message from an application to a@ and b@x.example. If quarantined is set, a rule holds b.
@@ -26,7 +27,7 @@ func (h *testNode) submitToTwo(t *testing.T, application string, quarantined boo
 	if _, err := io.WriteString(u, "Subject: x\r\n\r\nhello\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	s := queue.Submission{Assigned: mail.NamedApplication(application), Envelope: mail.Envelope{
+	s := intake.Submission{Assigned: mail.NamedApplication(application), Envelope: mail.Envelope{
 		From:       mail.Address{Local: "from", Domain: "x.example"},
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "x.example"}}, {Address: mail.Address{Local: "b", Domain: "x.example"}}},
 	}}
@@ -121,7 +122,7 @@ func TestReleaseKeepsQuarantine(t *testing.T) {
 				t.Fatalf("ApplyAction(%+v) = %+v, %v", q, done, err)
 			}
 		}
-		for id, want := range map[mail.MessageID]state.Phase{shop: state.Pending, payroll: state.Held} {
+		for id, want := range map[mail.MessageID]roster.Phase{shop: roster.Pending, payroll: roster.Held} {
 			if m, err := h.queue.Queued(t.Context(), id); err != nil || m.Held || m.Recipients[1].Phase != want {
 				t.Errorf("after %+v the message is %+v, %v; want the phase %v", q, m, err, want)
 			}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/literal"
 )
@@ -34,7 +34,7 @@ func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates,
 	if err != nil {
 		return nil, err
 	}
-	if q.Key == "" && !callerOf(ctx).HasRole(string(cluster.RoleAdmin)) {
+	if q.Key == "" && !callerOf(ctx).HasRole(string(control.RoleAdmin)) {
 		hideTypedNames(list.Counts)
 	}
 	return list, nil

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 )
 
@@ -19,13 +19,13 @@ func TestOnlyAdminsListTheNamesOfFailedLogins(t *testing.T) {
 		return &api.Rates{Counts: slices.DeleteFunc(counts, func(c api.RateCount) bool { return q.Key != "" && c.Key != q.Key })}, nil
 	}})
 	for _, c := range []struct {
-		role cluster.Role
+		role control.Role
 		key  string
 		want []string
 	}{
-		{cluster.RoleAdmin, "", []string{"ann", "192.0.2.1", "2001:db8::/64", "typed"}},
-		{cluster.RoleOperator, "", []string{"ann", "192.0.2.1", "2001:db8::/64", hiddenName}},
-		{cluster.RoleViewer, "typed", []string{"typed"}},
+		{control.RoleAdmin, "", []string{"ann", "192.0.2.1", "2001:db8::/64", "typed"}},
+		{control.RoleOperator, "", []string{"ann", "192.0.2.1", "2001:db8::/64", hiddenName}},
+		{control.RoleViewer, "typed", []string{"typed"}},
 	} {
 		list, err := s.ClientFor("lena", api.Permissions{Role: string(c.role)}).Rates(t.Context(), api.RatesRequest{Key: c.key})
 		if err != nil {

@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
 )
@@ -73,7 +73,7 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 		switch {
 		case err != nil && c.server.scope(ctx) == nil:
 			return &visibleRecord{r, to}, nil
-		case errors.Is(err, queue.ErrNotFound):
+		case errors.Is(err, office.ErrNotFound):
 			return nil, nil
 		case err != nil:
 			return nil, connect.NewError(connect.CodeUnavailable, errOwnerUnknown)

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/system/literal"
 	"quorumta/internal/system/totals"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
 )
 
 // monthlyReport returns a month's totals for the selected applications in the caller's scope.
@@ -29,7 +29,7 @@ func (s *Server) monthlyReport(ctx context.Context, q *api.ReportRequest) (*api.
 	}
 	query := totals.Query{Month: month, Applications: selected}
 	summary, err := s.queue.MonthlyTotals(ctx, query)
-	if err != nil && !errors.Is(err, queue.ErrTooNew) {
+	if err != nil && !errors.Is(err, office.ErrTooNew) {
 		return nil, err
 	}
 	report := toAPIReport(query, &summary, now)

@@ -7,7 +7,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/reroute"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/state"
 )
 
 // reroutes returns the routing override for a domain, or all overrides if domain is "".
@@ -64,7 +64,7 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, 
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
 	}
-	n := queue.Note{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Why: q.Reason, Until: timeOrZero(q.Until)}
+	n := state.Note{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Why: q.Reason, Until: timeOrZero(q.Until)}
 	if len(q.Hosts) > 0 {
 		done, err := s.setEntry(ctx, n)
 		s.warnOfOlderNodes(done, q.Hosts)

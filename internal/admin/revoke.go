@@ -9,7 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/group"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
 	"quorumta/internal/system/errmark"
@@ -71,12 +72,12 @@ func (s *Server) storeRevocation(ctx context.Context, r revocation, by string) e
 			return refused("%d names are blocked already; delete their accounts, then run quorumta cluster access allow for each", len(list))
 		}
 		label, _ := json.Marshal(append(list, r)) // strings and times always encode
-		err := s.node.Keep(ctx, cluster.Item{Name: revocationsItem, Label: string(label), By: by}, nil, before, 1)
-		if err != nil && !errors.Is(err, cluster.ErrVersionConflict) {
+		err := s.node.Keep(ctx, control.Item{Name: revocationsItem, Label: string(label), By: by}, nil, before, 1)
+		if err != nil && !errors.Is(err, control.ErrVersionConflict) {
 			return asPreconditionError(err)
 		}
 		if err := s.syncMap(ctx); err != nil {
-			return errmark.With(err, cluster.ErrUnknownOutcome)
+			return errmark.With(err, group.ErrUnknownOutcome)
 		}
 		// Keep cannot tell a concurrent update by the same administrator from a retry, so check the result.
 		if at, blocked := s.WebRevocation(r.Name); !at.Before(r.At) && blocked != r.Allowed {
@@ -138,7 +139,7 @@ func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Done, e
 		if err := s.node.Revoke(ctx, q.Name, by); err != nil {
 			return nil, asPreconditionError(withRemaining(err, done.Remaining))
 		}
-		kept := slices.DeleteFunc(slices.Clone(m.Access), func(a cluster.Access) bool { return strings.EqualFold(a.Name, q.Name) })
+		kept := slices.DeleteFunc(slices.Clone(m.Access), func(a control.Access) bool { return strings.EqualFold(a.Name, q.Name) })
 		done.AddChanged(max(1, len(m.Access)-len(kept)))
 	case !canBlock:
 		done.Add(*api.Unchanged("no certificate or token has this name, or all are already revoked"))

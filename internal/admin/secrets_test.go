@@ -18,7 +18,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/mail"
@@ -185,7 +185,7 @@ func generateProbes(t *testing.T, n *plantedNode) (probes []probe) {
 	queued, completed := n.useSecrets(t)
 	events := event.Encode(event.Entry{Groups: []event.Group{{ID: mail.MessageID(queued), Events: []event.Event{&event.Retried{}}}}})
 	fill := strings.NewReplacer("@EVENTS", base64.StdEncoding.EncodeToString(events), "@QUEUED", queued, "@COMPLETED", completed, "@BROKEN", n.lab.broken, "@CAPTURE", captureID)
-	for _, role := range []cluster.Role{cluster.RoleViewer, cluster.RoleOperator} {
+	for _, role := range []control.Role{control.RoleViewer, control.RoleOperator} {
 		for _, limit := range [][]string{nil, {"shop"}} {
 			who := fmt.Sprint(api.RoleName(string(role)), limit)
 			user := n.user(t, string(role), limit...)

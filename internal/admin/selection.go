@@ -6,11 +6,11 @@ import (
 	"errors"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/literal"
-	"quorumta/queue"
+	"quorumta/queue/query"
 	"quorumta/queue/search/words"
 )
 
@@ -22,7 +22,7 @@ func (s *Server) scope(ctx context.Context) *words.Scope {
 }
 
 // selection converts a request's selection to the queue's, restricted to the caller's scope.
-func (s *Server) selection(ctx context.Context, q api.Selection) (queue.Selection, error) {
+func (s *Server) selection(ctx context.Context, q api.Selection) (query.Selection, error) {
 	selected, err := ParseSelection(q, time.Now())
 	if err != nil {
 		return selected, invalid("%s", errorText(err))
@@ -35,7 +35,7 @@ func (s *Server) selection(ctx context.Context, q api.Selection) (queue.Selectio
 // the message. The shards' leaders evaluate it with the configuration's secrets in scope, and may run an older
 // version, so it must not leave this node unchecked.
 func checkExpression(ctx context.Context, expr string) error {
-	if expr == "" || callerOf(ctx).HasRole(string(cluster.RoleAdmin)) {
+	if expr == "" || callerOf(ctx).HasRole(string(control.RoleAdmin)) {
 		return nil
 	}
 	err := policy.CheckMessageOnly(expr)
@@ -67,8 +67,8 @@ func checkFilter(filter, value string, check func(string) error) error {
 }
 
 // ParseSelection validates a selection and converts it to the queue's. Times in its query are relative to now.
-func ParseSelection(q api.Selection, now time.Time) (queue.Selection, error) {
-	s := queue.Selection{State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan, Restored: q.Restored, If: q.If, Login: q.Login, EncryptionKey: q.EncryptionKey}
+func ParseSelection(q api.Selection, now time.Time) (query.Selection, error) {
+	s := query.Selection{State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan, Restored: q.Restored, If: q.If, Login: q.Login, EncryptionKey: q.EncryptionKey}
 	if err := cmp.Or(
 		checkFilter("domain", q.Domain, literal.CheckDomain), checkFilter("sender", q.Sender, literal.CheckName),
 		checkFilter("login", q.Login, literal.CheckLogin), checkFilter("application", q.App, literal.CheckApplication),

@@ -14,6 +14,9 @@ import (
 	"connectrpc.com/connect"
 
 	"quorumta/cluster"
+	"quorumta/cluster/group"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/capture"
 	"quorumta/internal/admin/clients"
@@ -21,7 +24,12 @@ import (
 	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/edit"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/notes"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -98,7 +106,7 @@ type Explanation struct {
 func (s *Server) Explain(by Explainer) { s.explain = by }
 
 // Bouncer returns a message to its sender: for all queued recipients if only is empty. It may fail like queue.Operate,
-// or with queue.ErrRefused.
+// or with edit.ErrRefused.
 type Bouncer func(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error
 
 // Bounce sets the function that returns a message to its sender. Call it before Serve.
@@ -110,16 +118,16 @@ func withCode(err error) error {
 	var connectErr *connect.Error
 	code := connect.CodeInternal
 	switch {
-	case errors.Is(err, cluster.ErrUnreachable), errors.Is(err, queue.ErrIncomplete):
+	case errors.Is(err, wire.ErrUnreachable), errors.Is(err, query.ErrIncomplete):
 		code = connect.CodeUnavailable
 	case errors.As(err, &connectErr):
 		return err
-	case errors.Is(err, queue.ErrNotFound):
+	case errors.Is(err, office.ErrNotFound):
 		code = connect.CodeNotFound
-	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrCommitUnknown), errors.Is(err, queue.ErrDiskFull), errors.Is(err, queue.ErrNoMap), errors.Is(err, queue.ErrNoReplica), errors.Is(err, queue.ErrNoteLocalOnly),
-		errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, intake.ErrUnavailable), errors.Is(err, intake.ErrCommitUnknown), errors.Is(err, intake.ErrDiskFull), errors.Is(err, query.ErrNoMap), errors.Is(err, query.ErrNoReplica), errors.Is(err, notes.ErrLocalOnly),
+		errors.Is(err, group.ErrNotLeader), errors.Is(err, group.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded):
 		code = connect.CodeUnavailable
-	case errors.Is(err, queue.ErrStale), errors.Is(err, queue.ErrTooNew), errors.Is(err, queue.ErrRefused), errors.Is(err, queue.ErrNotResent):
+	case errors.Is(err, office.ErrStale), errors.Is(err, office.ErrTooNew), errors.Is(err, edit.ErrRefused), errors.Is(err, queue.ErrNotResent):
 		code = connect.CodeFailedPrecondition
 	}
 	return connect.NewError(code, err)
@@ -212,7 +220,7 @@ func (s *Server) checkSafeToStop(ctx context.Context, name string) error {
 
 // checkMember returns an error if name is not a member of the cluster.
 func (s *Server) checkMember(name string) error {
-	if !slices.ContainsFunc(s.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name }) {
+	if !slices.ContainsFunc(s.node.Nodes(), func(n survey.Node) bool { return n.Name == name }) {
 		return invalid("%q is not a member of the cluster; run quorumta cluster status to list the nodes", name)
 	}
 	return nil

@@ -7,16 +7,16 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/cluster"
-	"quorumta/queue"
+	"quorumta/cluster/wire"
+	"quorumta/queue/query"
 )
 
 // An error that a retry may cure reaches the client whole, with the code that leads to exit status 75.
 func TestTemporaryErrorsAreUnavailable(t *testing.T) {
 	rpc := connect.NewError(connect.CodeDeadlineExceeded, errors.New("the TLS handshake failed"))
 	for _, err := range []error{
-		fmt.Errorf("cannot read shard 1: %w: %w", cluster.ErrUnreachable, rpc),
-		fmt.Errorf("history of shard 1: %w", queue.ErrIncomplete),
+		fmt.Errorf("cannot read shard 1: %w: %w", wire.ErrUnreachable, rpc),
+		fmt.Errorf("history of shard 1: %w", query.ErrIncomplete),
 	} {
 		got, _ := errors.AsType[*connect.Error](withCode(err))
 		if got.Code() != connect.CodeUnavailable || got.Message() != err.Error() {

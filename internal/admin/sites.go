@@ -10,7 +10,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/hopname"
-	"quorumta/queue"
+	"quorumta/queue/state"
 )
 
 // Sites gives the server access to the delivery state of destinations. All fields except WarmUps, SuspendedHops and Lookup
@@ -167,7 +167,7 @@ func (s *Server) warmUps(name string, sites []api.Site) []api.WarmUp {
 }
 
 // throttleSite returns the key of the destination that an adaptive throttling entry applies to.
-func throttleSite(n queue.Note) string {
+func throttleSite(n state.Note) string {
 	var about struct {
 		Site string `json:"site"`
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/api"
 	"quorumta/queue/state"
 )
@@ -118,7 +118,7 @@ func (s *Server) queuedPerShard(ctx context.Context) map[uint16]uint64 {
 }
 
 // toAPIShard converts this node's view of a shard to its API form.
-func (s *Server) toAPIShard(sh cluster.ShardStatus) api.Shard {
+func (s *Server) toAPIShard(sh survey.Shard) api.Shard {
 	shard := api.Shard{
 		ID: sh.ID, Leader: sh.Leader, Term: sh.Term, Commit: sh.Commit, Applied: sh.Applied,
 		Stopped: sh.Stopped, OneZone: sh.OneZone, Replicas: []api.Replica{}, Wanted: []string{},

@@ -12,7 +12,8 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/literal"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/intake"
+	"quorumta/queue/state"
 )
 
 // SuppressionKeys starts the keys of suppressions, which are shared entries so that all nodes see them. The
@@ -26,7 +27,7 @@ type SuppressionValue struct {
 }
 
 // errSuppressionsUnknown means that this node cannot tell whether an address is suppressed.
-var errSuppressionsUnknown = fmt.Errorf("%w: this node has not loaded the suppressions of all shards yet", queue.ErrUnavailable)
+var errSuppressionsUnknown = fmt.Errorf("%w: this node has not loaded the suppressions of all shards yet", intake.ErrUnavailable)
 
 // TrimInvisible removes spaces and invisible characters from both ends of an address, such as the byte-order mark
 // in the first row of a CSV file.
@@ -41,7 +42,7 @@ func splitSuppressionKey(key string) (application, address string) {
 }
 
 // findSuppressions returns the entries of the selected suppressions, sorted by key.
-func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]queue.Note, error) {
+func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]state.Note, error) {
 	addresses, err := parseResendRecipients(f.Addresses)
 	err = cmp.Or(err, checkFilter("domain", f.Domain, literal.CheckDomain), checkFilter("application", f.App, literal.CheckApplication))
 	if err != nil {
@@ -53,13 +54,13 @@ func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]queue.Note, error
 	named := map[string]bool{}
 	for _, a := range addresses {
 		named[a.Key()] = true
-		isSuppressed := func(n queue.Note) bool { return strings.HasSuffix(n.Key, "/"+a.Key()) }
+		isSuppressed := func(n state.Note) bool { return strings.HasSuffix(n.Key, "/"+a.Key()) }
 		if literal.CheckName(a.String()) != nil && !slices.ContainsFunc(s.queue.Notes(SuppressionKeys), isSuppressed) {
 			return nil, invalid("%s is not suppressed, and patterns are not supported; give a whole address, or use --domain %s", a, a.Domain)
 		}
 	}
 	domain := mail.Fold(f.Domain)
-	return slices.DeleteFunc(slices.Clone(s.queue.Notes(SuppressionKeys)), func(n queue.Note) bool {
+	return slices.DeleteFunc(slices.Clone(s.queue.Notes(SuppressionKeys)), func(n state.Note) bool {
 		application, address := splitSuppressionKey(n.Key)
 		return (f.App != "" && !strings.EqualFold(application, f.App)) ||
 			(len(named) > 0 && !named[TrimInvisible(address)]) ||
@@ -75,7 +76,7 @@ func (s *Server) listSuppressions(_ context.Context, q *api.SuppressionListReque
 	if err != nil {
 		return nil, err
 	}
-	notes = slices.DeleteFunc(notes, func(n queue.Note) bool { return n.Key <= q.Cursor })
+	notes = slices.DeleteFunc(notes, func(n state.Note) bool { return n.Key <= q.Cursor })
 	out := &api.Suppressions{Suppressions: []api.AppSuppression{}}
 	if len(notes) > maxLimit {
 		notes = notes[:maxLimit]
@@ -113,5 +114,5 @@ func (s *Server) removeSuppressions(ctx context.Context, q *api.SuppressionRemov
 		done.AddChanged(len(notes))
 		return done, nil
 	}
-	return partialResult(done, changeEach(done, notes, func(n queue.Note) error { return s.queue.Unnote(ctx, n.Key, by, q.Reason) }))
+	return partialResult(done, changeEach(done, notes, func(n state.Note) error { return s.queue.Unnote(ctx, n.Key, by, q.Reason) }))
 }

@@ -11,10 +11,10 @@ import (
 	"quorumta/internal/system/hopname"
 	"quorumta/internal/system/literal"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/search"
 	"quorumta/queue/search/words"
+	"quorumta/queue/state"
 )
 
 // suspendOrResume suspends or resumes delivery for a destination, sender, domain, login or application.
@@ -43,7 +43,7 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*a
 	if err := s.checkSiteName(ctx, q.Subject, name); err != nil {
 		return nil, err
 	}
-	done, err := s.setEntry(ctx, queue.Note{Key: key, By: by, Why: q.Reason, Until: timeOrZero(q.Until)})
+	done, err := s.setEntry(ctx, state.Note{Key: key, By: by, Why: q.Reason, Until: timeOrZero(q.Until)})
 	if err != nil {
 		return nil, err
 	}
@@ -216,7 +216,7 @@ func (s *Server) resetDestination(ctx context.Context, name, by, reason string, 
 
 // setEntry stores a suspension or routing override. It does so even if this node knows an equal one, which
 // another node may just have removed.
-func (s *Server) setEntry(ctx context.Context, n queue.Note) (*api.Done, error) {
+func (s *Server) setEntry(ctx context.Context, n state.Note) (*api.Done, error) {
 	if !n.Until.IsZero() && !n.Until.After(s.queue.Time()) {
 		return nil, invalid("the end time has already passed; give a longer duration")
 	}

@@ -10,6 +10,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // submitWithCopies queues a message of the application shop for a@x.example. A rule and a router each add a blind copy
@@ -24,7 +25,7 @@ func (h *testNode) submitWithCopies(t *testing.T) mail.MessageID {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := u.Commit(queue.Submission{
+	id, err := u.Commit(intake.Submission{
 		Assigned: mail.NamedApplication("shop"), Rules: []string{"ordinary", "vault-rule", event.CopyRule("vault-rule")},
 		Envelope: mail.Envelope{From: mail.Address{Local: "from", Domain: "x.example"}, Recipients: []mail.Recipient{to, archive("one")}},
 	})
@@ -153,7 +154,7 @@ func TestUnknownNextHopsAreReported(t *testing.T) {
 	if err := result.warnIfUnlocated(queue.ErrUnlocated); err != nil || !strings.Contains(strings.Join(result.Notes(), ""), "may have missed mail") {
 		t.Errorf("warnIfUnlocated() = %v with the notes %q, want only a warning", err, result.Notes())
 	}
-	if err := result.warnIfUnlocated(queue.ErrUnavailable); err != queue.ErrUnavailable {
+	if err := result.warnIfUnlocated(intake.ErrUnavailable); err != intake.ErrUnavailable {
 		t.Errorf("warnIfUnlocated(ErrUnavailable) = %v", err)
 	}
 	const relay, mx = "relay.example:25 smtp try", "mx.example:25 smtp try"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/queue"
+	"quorumta/queue/query"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 )
 
 // countWaiting returns the mail that waits for each next hop and each suspension. Failures are listed in the result.
-func (s *Server) countWaiting(ctx context.Context) queue.Waiting {
+func (s *Server) countWaiting(ctx context.Context) query.Waiting {
 	w, err := s.queue.Waiting(ctx)
 	if err != nil {
 		w.Missing = append(w.Missing, err.Error())
@@ -37,7 +37,7 @@ func (s *Server) waitingNow(ctx context.Context) *api.Waiting {
 }
 
 // toAPIWaiting converts a count of waiting mail to its API form.
-func (s *Server) toAPIWaiting(w *queue.Waiting) *api.Waiting {
+func (s *Server) toAPIWaiting(w *query.Waiting) *api.Waiting {
 	out := &api.Waiting{Hops: []api.HopBacklog{}, SuspendedDue: uint64(w.SuspendedDue), AsOf: optionalTime(w.AsOf), Missing: w.Missing, Unlocated: uint64(w.Unlocated)}
 	out.Unrouted = uint64(w.Unrouted)
 	for key, h := range w.Hops {

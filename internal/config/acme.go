@@ -1,13 +1,6 @@
 package config
 
-import (
-	"strconv"
-
-	"quorumta/internal/config/value"
-)
-
-// ACME configures the listener certificates that are obtained from an ACME CA.
-type ACME = value.ACME
+import "strconv"
 
 // checkACME validates the ACME settings. names holds the certificate names already in use, and the ACME
 // certificates are added to it.

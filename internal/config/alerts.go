@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"quorumta/internal/config/value"
 )
 
 // HeartbeatName is the name under which "quorumta test alert" lists the heartbeat. No channel may have it.
@@ -52,10 +54,10 @@ type AlertWebhook struct {
 
 // AlertHeartbeat holds the settings of the heartbeat.
 type AlertHeartbeat struct {
-	URL      string   `yaml:"url" secret:"whole" preview:"irrelevant" doc:"URL that is requested with GET. It is a secret, so take it from an environment variable or use ~url_file~"`
-	URLFile  string   `yaml:"url_file" path:"file secret" preview:"irrelevant" doc:"File whose first line is the URL. It must have mode 0600"`
-	Interval Duration `yaml:"interval" default:"1m" min:"10s" zero:"unset" preview:"irrelevant" doc:"Time between two requests of a node"`
-	CA       string   `yaml:"ca" unset:"system CAs" path:"file" preview:"irrelevant" doc:"CA certificates used to verify the HTTP server"`
+	URL      string         `yaml:"url" secret:"whole" preview:"irrelevant" doc:"URL that is requested with GET. It is a secret, so take it from an environment variable or use ~url_file~"`
+	URLFile  string         `yaml:"url_file" path:"file secret" preview:"irrelevant" doc:"File whose first line is the URL. It must have mode 0600"`
+	Interval value.Duration `yaml:"interval" default:"1m" min:"10s" zero:"unset" preview:"irrelevant" doc:"Time between two requests of a node"`
+	CA       string         `yaml:"ca" unset:"system CAs" path:"file" preview:"irrelevant" doc:"CA certificates used to verify the HTTP server"`
 }
 
 // CheckSecretURL validates the URL of a webhook or heartbeat. The error does not quote it.

@@ -70,4 +70,4 @@ func (c *checker) checkCertificateFile(path, name string) {
 }
 
 // CertificateErrors returns the errors that Options.Running has tolerated. They would keep the node from starting.
-func CertificateErrors(f *File) Faults { return f.certificateErrors }
+func CertificateErrors(f *File) diagnostic.Faults { return f.certificateErrors }

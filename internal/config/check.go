@@ -259,7 +259,7 @@ func (c *checker) checkHostPort(path, value string, needed bool) {
 func IsNodeName(name string) bool { return nodeName.MatchString(name) }
 
 // defaultUndelivered is the default of keep.undelivered, unless other retention settings ask for less.
-const defaultUndelivered = Duration(7 * 24 * time.Hour)
+const defaultUndelivered = value.Duration(7 * 24 * time.Hour)
 
 // checkRetention validates the keep section, and fills in the default that depends on its other keys.
 func (c *checker) checkRetention() {

@@ -10,7 +10,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/source"
+	"quorumta/internal/config/value"
 )
 
 // example is a valid configuration that uses most sections.
@@ -87,12 +89,12 @@ func TestExampleLoads(t *testing.T) {
 		{"data", f.Data, filepath.Join(dir, "data")},
 		{"socket", f.Admin.Socket, "/run/quorumta/admin.sock"},
 		{"key", f.Cluster.TLS.Key, filepath.Join(dir, "n1.key")},
-		{"message", f.Limits.Message, Size(50_000_000)},
+		{"message", f.Limits.Message, value.Size(50_000_000)},
 		{"replicas", f.Cluster.Replicas, 5},
-		{"log_keep", f.Cluster.LogKeep, Size(2_000_000_000)},
-		{"max_body", f.DSN.MaxBody, Size(50_000)},
-		{"history", f.Keep.History, Duration(7 * 24 * time.Hour)},
-		{"drain_grace", f.DrainGrace, Duration(90 * time.Second)},
+		{"log_keep", f.Cluster.LogKeep, value.Size(2_000_000_000)},
+		{"max_body", f.DSN.MaxBody, value.Size(50_000)},
+		{"history", f.Keep.History, value.Duration(7 * 24 * time.Hour)},
+		{"drain_grace", f.DrainGrace, value.Duration(90 * time.Second)},
 		{"hosts", f.Routers[0].Hosts, Hosts{{"mail1.corp.example:25"}, {"mail2.corp.example", "[::1]:26"}}},
 		{"mx", f.Routers[1].MX != nil, true},
 		{"steps", f.Retry[0].Steps, []string{"F 2h 15m", "G 16h 1h 1.5", "F 4d 6h"}},
@@ -202,7 +204,7 @@ func TestInvalidValuesAreReported(t *testing.T) {
 func TestAllErrorsAreReportedTogether(t *testing.T) {
 	text := strings.NewReplacer("hostname:", "hostnam:", "50MB", "x", "7d", "y").Replace(example)
 	_, err := Load(writeConfig(t, text), "")
-	errs, ok := err.(Faults)
+	errs, ok := err.(diagnostic.Faults)
 	if !ok || len(errs) != 4 {
 		t.Fatalf("want 4 faults (unknown key, hostname missing, size, duration): %v", err)
 	}
@@ -257,10 +259,10 @@ func TestDANEAndMTASTSDefaults(t *testing.T) {
 		dane string
 		sts  bool
 	}{
-		{Router{MX: &MX{}}, "on", true},
-		{Router{MX: &MX{}, TLS: "off"}, "off", false},
-		{Router{MX: &MX{}, DANE: "require", MTASTS: "off"}, "require", false},
-		{Router{MX: &MX{}, DANE: "off"}, "off", true},
+		{Router{MX: &value.MX{}}, "on", true},
+		{Router{MX: &value.MX{}, TLS: "off"}, "off", false},
+		{Router{MX: &value.MX{}, DANE: "require", MTASTS: "off"}, "require", false},
+		{Router{MX: &value.MX{}, DANE: "off"}, "off", true},
 		{Router{Hosts: Hosts{{"a"}}}, "on", false},
 	} {
 		if c.r.UsesDANE() != c.dane || c.r.UsesMTASTS() != c.sts {

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"quorumta/internal/config/strict"
+	"quorumta/internal/config/value"
 )
 
 // An unset tag is only prose, so a constant in it would reach neither the program nor the JSON Schema.
@@ -39,7 +42,7 @@ func TestExplicitZeroSelectsTheDefault(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s := WithDefaults(*f.SRS); s.Length != 4 || s.MaxAge != Duration(21*24*time.Hour) || s.Hash != "sha256" || s.Separator != "+" {
+		if s := strict.WithDefaults(*f.SRS); s.Length != 4 || s.MaxAge != value.Duration(21*24*time.Hour) || s.Hash != "sha256" || s.Separator != "+" {
 			t.Errorf("%q: WithDefaults() = %+v", keys, s)
 		}
 		if s := f.SRS; s.Length != 0 || s.MaxAge != 0 || s.Hash != "" {

@@ -4,13 +4,14 @@ import (
 	"strconv"
 	"time"
 
+	"quorumta/internal/config/value"
 	"quorumta/mail"
 )
 
 // ExpectedMail names an application whose silence raises an alert.
 type ExpectedMail struct {
-	Application string   `yaml:"application" type:"application" required:"true" show:"shown" doc:"A name such as ~billing~, ~login:NAME~ or ~client:ADDRESS~, as ~quorumta top --by application~ prints it"`
-	Every       Duration `yaml:"every" required:"true" min:"1m" doc:"Longest normal time between two of its messages" hint:"for a daily job, use 26h"`
+	Application string         `yaml:"application" type:"application" required:"true" show:"shown" doc:"A name such as ~billing~, ~login:NAME~ or ~client:ADDRESS~, as ~quorumta top --by application~ prints it"`
+	Every       value.Duration `yaml:"every" required:"true" min:"1m" doc:"Longest normal time between two of its messages" hint:"for a daily job, use 26h"`
 }
 
 // ExpectedApplications maps the applications in expect_mail to their longest normal silence.

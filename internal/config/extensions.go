@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/config/value"
 )
 
 // restrictableExtensions are the SMTP extensions that a listener can limit to certain clients.
@@ -13,7 +15,7 @@ var restrictableExtensions = []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8
 
 // checkExtensions validates the settings that offer SMTP extensions to certain clients only. Times are limited
 // to nine digits of seconds (RFC 4865, section 4, and RFC 2852, section 4).
-func (c *checker) checkExtensions(path string, l Listener) {
+func (c *checker) checkExtensions(path string, l value.Listener) {
 	for _, keyword := range slices.Sorted(maps.Keys(l.Extensions)) {
 		at := path + ".extensions." + keyword
 		if !slices.Contains(restrictableExtensions, keyword) {

@@ -1,9 +1,13 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+
+	"quorumta/internal/config/value"
+)
 
 // checkFallbackQueue validates the network whose clients may use the fallback queue.
-func (c *checker) checkFallbackQueue(path string, l *Listener) {
+func (c *checker) checkFallbackQueue(path string, l *value.Listener) {
 	if l.FallbackQueue == "" {
 		return
 	}

@@ -4,14 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/system/spelling"
-)
-
-// Fault is a configuration error with its location, and Faults is a list of them in file order.
-type (
-	Fault  = diagnostic.Fault
-	Faults = diagnostic.Faults
 )
 
 // maxTypos is the largest spelling distance of a suggestion.

@@ -3,12 +3,8 @@ package config
 import (
 	"strconv"
 
-	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 )
-
-// Filter configures an external content filter.
-type Filter = value.Filter
 
 // FilterFacts returns the groups of policy variables available to filter conditions.
 func FilterFacts() []string { return append(ClientFacts(), "rcpt") }

@@ -4,13 +4,9 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/config/value"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/mail/header"
 )
-
-// HeaderEdit changes the header fields that match regular expressions.
-type HeaderEdit = value.HeaderEdit
 
 // checkHeaderEdits validates header_edits.
 func (c *checker) checkHeaderEdits() {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/egress"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
@@ -19,7 +20,7 @@ const BySystemd = "systemd:"
 var socketMode = lazyregexp.New(`^0?[0-7]{3}$`)
 
 // checkListener validates a listener's address, TLS, authentication, banner and limits.
-func (c *checker) checkListener(path string, l *Listener) {
+func (c *checker) checkListener(path string, l *value.Listener) {
 	if name, ok := strings.CutPrefix(l.Address, BySystemd); ok {
 		if name == "" {
 			c.errorAt(path+".address", "the name of the systemd socket is missing", "use systemd:NAME, and set FileDescriptorName=NAME in the socket unit")
@@ -63,7 +64,7 @@ func (c *checker) checkListener(path string, l *Listener) {
 const maxBannerLength = 500
 
 // checkUnixListener validates a listener on a Unix socket.
-func (c *checker) checkUnixListener(path string, l *Listener) {
+func (c *checker) checkUnixListener(path string, l *value.Listener) {
 	if len(l.Address) > maxSocketPath {
 		c.errorAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), maxSocketPath), "use a shorter directory, such as /run/quorumta")
 	}
@@ -75,7 +76,7 @@ func (c *checker) checkUnixListener(path string, l *Listener) {
 }
 
 // checkListenerTLS validates a listener's TLS settings.
-func (c *checker) checkListenerTLS(path string, l *Listener) {
+func (c *checker) checkListenerTLS(path string, l *value.Listener) {
 	mode := l.TLSMode()
 	c.checkChoice(path+".tls.mode", mode, "off", "offer", "require", "implicit")
 	if mode != "off" && c.file.TLS.Cert == "" && !c.file.hasCertificate(l.Certificate) {
@@ -90,7 +91,7 @@ func (c *checker) checkListenerTLS(path string, l *Listener) {
 }
 
 // checkPlaintextLogins validates the network whose clients may log in without TLS.
-func (c *checker) checkPlaintextLogins(path string, l *Listener) {
+func (c *checker) checkPlaintextLogins(path string, l *value.Listener) {
 	mode := l.TLSMode()
 	if l.PlaintextAuth == "" {
 		return
@@ -119,7 +120,7 @@ func (f *File) plaintextLoginWarnings() (out []string) {
 }
 
 // ListenerTLSMinimum returns the minimum TLS version and the cipher suites that a listener accepts.
-func ListenerTLSMinimum(l *Listener) *egress.TLS {
+func ListenerTLSMinimum(l *value.Listener) *egress.TLS {
 	if l.TLS == nil {
 		return &egress.TLS{}
 	}

@@ -11,14 +11,8 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Login is an authentication backend, and LoginLDAP holds the settings of an LDAP backend.
-type (
-	Login     = value.Login
-	LoginLDAP = value.LoginLDAP
-)
-
 // checkListenerLogins verifies that the authentication backends named by a listener are defined.
-func (c *checker) checkListenerLogins(path string, l *Listener) {
+func (c *checker) checkListenerLogins(path string, l *value.Listener) {
 	var known []string
 	for _, login := range c.file.Logins {
 		known = append(known, login.Name)
@@ -36,7 +30,7 @@ func (c *checker) checkListenerLogins(path string, l *Listener) {
 }
 
 // LoginDirectory returns the LDAP lookup that finds a user's DN.
-func LoginDirectory(d LoginLDAP) lookups.Lookup {
+func LoginDirectory(d value.LoginLDAP) lookups.Lookup {
 	if d.DN != "" {
 		d.Filter = "(objectClass=%s)" // never used, because the DN comes from a template
 	}
@@ -64,7 +58,7 @@ func (c *checker) checkLogins() {
 }
 
 // checkLoginBackend verifies that a login has exactly one kind of backend, and validates its settings.
-func (c *checker) checkLoginBackend(path string, l Login) {
+func (c *checker) checkLoginBackend(path string, l value.Login) {
 	set := 0
 	for _, is := range []bool{l.Password != "", l.Dovecot != nil, l.LDAP != nil, l.Saslauthd != "", l.Command != nil, l.Certificate} {
 		if is {
@@ -114,7 +108,7 @@ func (c *checker) checkServiceSockets(path string, sockets []string) {
 }
 
 // checkDNTemplate validates the template from which a user's LDAP DN is built.
-func (c *checker) checkDNTemplate(path string, d LoginLDAP) {
+func (c *checker) checkDNTemplate(path string, d value.LoginLDAP) {
 	switch {
 	case d.DN == "":
 		return

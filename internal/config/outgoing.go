@@ -7,16 +7,6 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Settings for signing and rewriting outbound mail.
-type (
-	// DKIM configures a signature, and ARC a seal.
-	DKIM = value.DKIM
-	ARC  = value.ARC
-	// SRS and BATV rewrite and tag reverse-paths.
-	SRS  = value.SRS
-	BATV = value.BATV
-)
-
 // unsignableHeaders are the headers that change in transit (RFC 6376, section 5.4.1) and the signatures
 // themselves.
 var unsignableHeaders = []string{"return-path", "received", "dkim-signature", "arc-seal", "arc-message-signature", "arc-authentication-results"}
@@ -71,7 +61,7 @@ func (c *checker) checkARC() {
 }
 
 // checkSRS validates the srs section.
-func (c *checker) checkSRS(s *SRS) {
+func (c *checker) checkSRS(s *value.SRS) {
 	c.checkCondition("srs.if", s.If, "client", "sender", "message")
 	if !value.IsHostName(s.Domain) {
 		c.errorAt("srs.domain", "srs.domain is missing or invalid", "set it to a domain whose MX records point to this relay")
@@ -79,7 +69,7 @@ func (c *checker) checkSRS(s *SRS) {
 }
 
 // checkBATV validates the batv section.
-func (c *checker) checkBATV(b *BATV) {
+func (c *checker) checkBATV(b *value.BATV) {
 	c.checkCondition("batv.if", b.If, "client", "sender", "message")
 	c.checkCondition("batv.check", b.Check, "client", "sender", "rcpt", "message")
 	for number, file := range b.Keys {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/scope"
 )
 
@@ -53,7 +54,7 @@ func TestSplitAndMergePreserveConfiguration(t *testing.T) {
 	if sent, err := scope.Parse(append([]byte("node: n9\n"), shared.Text...)); err != nil || sent.Digest != shared.Digest || strings.Contains(string(sent.Text), "n9") {
 		t.Errorf("Parse() returned error %v, want node-specific keys dropped:\n%s", err, sent.Text)
 	}
-	var errs config.Faults
+	var errs diagnostic.Faults
 	if _, err := scope.Parse([]byte("a: [\n")); !errors.As(err, &errs) {
 		t.Errorf("Parse() of invalid YAML = %v, want Faults", err)
 	}

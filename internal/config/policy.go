@@ -14,14 +14,11 @@ import (
 
 // Policy holds the rules of each stage.
 type Policy struct {
-	Connect []Rule `yaml:"connect" preview:"evaluated" like:"rcpt" doc:"Rules evaluated when a client connects, before the greeting. They have the same keys as ~policy.rcpt~, but no sender or recipient variables. See [Policy rules](policy.md#rules)"`
-	RCPT    []Rule `yaml:"rcpt" preview:"evaluated" doc:"Rules evaluated in order for each RCPT TO command. A recipient that no rule accepts is rejected"`
-	Content []Rule `yaml:"content" preview:"evaluated" like:"rcpt" doc:"Rules evaluated after the message content is received. They have the same keys as ~policy.rcpt~. See [Content rules](policy.md#content-rules)"`
-	Results string `yaml:"authentication_results" type:"condition" unset:"never" doc:"Selects the mail that gets an ~Authentication-Results~ header with SPF, DKIM, DMARC and ARC results. Variables: ~client~, ~sender~, ~message~"`
+	Connect []value.Rule `yaml:"connect" preview:"evaluated" like:"rcpt" doc:"Rules evaluated when a client connects, before the greeting. They have the same keys as ~policy.rcpt~, but no sender or recipient variables. See [Policy rules](policy.md#rules)"`
+	RCPT    []value.Rule `yaml:"rcpt" preview:"evaluated" doc:"Rules evaluated in order for each RCPT TO command. A recipient that no rule accepts is rejected"`
+	Content []value.Rule `yaml:"content" preview:"evaluated" like:"rcpt" doc:"Rules evaluated after the message content is received. They have the same keys as ~policy.rcpt~. See [Content rules](policy.md#content-rules)"`
+	Results string       `yaml:"authentication_results" type:"condition" unset:"never" doc:"Selects the mail that gets an ~Authentication-Results~ header with SPF, DKIM, DMARC and ARC results. Variables: ~client~, ~sender~, ~message~"`
 }
-
-// Rule is one rule of a policy stage.
-type Rule = value.Rule
 
 // verdicts are the valid values of a rule's "do" key.
 var verdicts = []string{"accept", "reject", "defer", "discard", "hold"}
@@ -52,7 +49,7 @@ func (c *checker) checkPolicy() {
 }
 
 // checkStage validates the rules of one policy stage, which may use the given groups of policy variables.
-func (c *checker) checkStage(stage string, rules []Rule, groups ...string) {
+func (c *checker) checkStage(stage string, rules []value.Rule, groups ...string) {
 	names := map[string]bool{}
 	for i := range rules {
 		r := &rules[i]
@@ -72,7 +69,7 @@ func (c *checker) checkStage(stage string, rules []Rule, groups ...string) {
 }
 
 // checkRuleVerdict validates a rule's action and reply.
-func (c *checker) checkRuleVerdict(path string, r *Rule) {
+func (c *checker) checkRuleVerdict(path string, r *value.Rule) {
 	switch {
 	case r.Do != "" && r.Verdict != "":
 		c.errorAt(path+".verdict", "\"do\" and \"verdict\" cannot both be set", "use \"do\" for a fixed action, or \"verdict\" to take the action from a table")
@@ -82,7 +79,7 @@ func (c *checker) checkRuleVerdict(path string, r *Rule) {
 	case r.Verdict == "" && len(r.Set) == 0 && len(r.HeadersAdd) == 0 && len(r.HeadersRemove) == 0 && r.Delay+r.Redirect+r.Copy+r.Journal+r.Application == "":
 		c.errorAt(path, "the rule has no action", "set \"do\" to one of "+strings.Join(verdicts, ", ")+", or add an effect such as \"set\", \"headers_add\" or \"delay\"")
 	}
-	if r.Reply != (Reply{}) && r.Do != "reject" && r.Do != "defer" && r.Greylist == 0 {
+	if r.Reply != (value.Reply{}) && r.Do != "reject" && r.Do != "defer" && r.Greylist == 0 {
 		message := "\"reply\" applies only to rules that reject or defer"
 		if r.Do == "accept" {
 			message = "\"reply\" cannot be used with \"do: accept\""
@@ -95,7 +92,7 @@ func (c *checker) checkRuleVerdict(path string, r *Rule) {
 var varName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
 // checkRuleEffects validates a rule's set, headers_add, headers_remove and delay keys.
-func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
+func (c *checker) checkRuleEffects(path string, r *value.Rule, groups ...string) {
 	for name, text := range r.Set {
 		if !varName.MatchString(name) {
 			c.errorAt(path+".set."+name, strconv.Quote(name)+" is not a valid variable name", "use up to 64 letters, digits and underscores, starting with a letter or underscore")
@@ -138,7 +135,7 @@ func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 
 // checkContentStageKeys validates the keys that depend on the stage: redirect and copy require policy.content,
 // and greylist is not allowed there.
-func (c *checker) checkContentStageKeys(path string, r *Rule, content bool) {
+func (c *checker) checkContentStageKeys(path string, r *value.Rule, content bool) {
 	if content && r.Greylist != 0 {
 		c.errorAt(path+".greylist", "\"greylist\" cannot be used in policy.content", "move the rule to policy.rcpt")
 	}

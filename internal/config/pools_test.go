@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"quorumta/internal/config/diagnostic"
 )
 
 // TestSMTPTransportsAndPoolsAreValidated adds a transport or pool to the example and expects one error or
@@ -93,7 +95,7 @@ func TestSMTPTransportsAndPoolsAreValidated(t *testing.T) {
 				}
 				return
 			}
-			errs, ok := err.(Faults)
+			errs, ok := err.(diagnostic.Faults)
 			if !ok || len(errs) != 1 || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "geheim") {
 				t.Errorf("got\n%v\nwant\n%s", err, c.want)
 			}

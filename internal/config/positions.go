@@ -47,7 +47,7 @@ func (f *File) ErrorAt(path, message string) error {
 }
 
 // faultsAt returns the fault at a key path, or nothing if its position is unknown.
-func (f *File) faultsAt(path, message string) Faults {
+func (f *File) faultsAt(path, message string) diagnostic.Faults {
 	shared := f.index().decoder
 	if shared == nil {
 		return nil

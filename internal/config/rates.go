@@ -9,9 +9,6 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Reply is an SMTP reply written as "550 5.7.1 text".
-type Reply = value.Reply
-
 // RateFacts returns the groups of policy variables available to a rate limit's expressions.
 func RateFacts(r *value.Rate) []string {
 	switch {
@@ -76,7 +73,7 @@ func (c *checker) checkRateAction(path string, r *value.Rate) {
 		verdicts = verdicts[:3]
 	}
 	c.checkChoice(path+".do", r.Do, verdicts...)
-	if r.Reply != (Reply{}) && (r.Do == "hold" || r.Do == "discard") {
+	if r.Reply != (value.Reply{}) && (r.Do == "hold" || r.Do == "discard") {
 		c.errorAt(path+".reply", "\"reply\" applies only to rate limits that reject or defer", "")
 	}
 	if r.Connections != "" && strings.Contains(r.Per, "client.login") {

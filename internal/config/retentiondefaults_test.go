@@ -4,11 +4,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"quorumta/internal/config/value"
 )
 
 // These defaults are promised in SECURITY.md.
 func TestDefaultRetention(t *testing.T) {
-	const day = Duration(24 * time.Hour)
+	const day = value.Duration(24 * time.Hour)
 	f, err := Load(writeConfig(t, strings.Replace(example, "history: 7d, ", "", 1)), "")
 	if err != nil {
 		t.Fatal(err)

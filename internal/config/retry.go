@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"strconv"
+
+	"quorumta/internal/config/value"
 )
 
 // checkRetries validates the retry rules and retry limits.
@@ -17,7 +19,7 @@ func (c *checker) checkRetries() {
 }
 
 // checkWarnAfter verifies that the ages for delay warnings are positive and strictly ascending.
-func (c *checker) checkWarnAfter(path string, ages []Duration) {
+func (c *checker) checkWarnAfter(path string, ages []value.Duration) {
 	if !slices.IsSorted(ages) || len(slices.Compact(slices.Clone(ages))) < len(ages) || len(ages) > 0 && ages[0] <= 0 {
 		c.errorAt(path, "warn_after must list positive durations in ascending order", "for example: [4h, 8h, 1d]")
 	}

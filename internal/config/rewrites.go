@@ -6,9 +6,6 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Rewrite is an address rewriting rule.
-type Rewrite = value.Rewrite
-
 // checkRewrites validates the address rewriting rules.
 func (c *checker) checkRewrites() {
 	names := map[string]bool{}
@@ -34,7 +31,7 @@ func (c *checker) checkRewrites() {
 }
 
 // checkTransportRewrite validates a rewrite rule that applies only to mail sent through certain transports.
-func (c *checker) checkTransportRewrite(path string, r *Rewrite) {
+func (c *checker) checkTransportRewrite(path string, r *value.Rewrite) {
 	c.checkTransportNames(path, r.Transports)
 	for i, place := range r.In {
 		if len(r.Transports) > 0 && (place == "envelope" || place == "smtp") {

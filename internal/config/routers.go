@@ -12,44 +12,38 @@ import (
 
 // Router decides where mail goes, through one of Hosts, Upstreams, MX, Accept, Redirect and Copy.
 type Router struct {
-	Name              string     `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Name of the router, shown in events and traces"`
-	If                string     `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Selects the recipients that this router handles. Variables: ~client~, ~sender~, ~rcpt~, ~message~, ~header~"`
-	Hosts             Hosts      `yaml:"hosts" type:"list of hosts" show:"result" preview:"evaluated" doc:"Next-hop hosts, tried in order. Hosts in a nested list have equal preference. Hosts can also come from a [lookup table](routing.md#next-hops-in-tables)"`
-	MX                *MX        `yaml:"mx" preview:"evaluated" doc:"Delivers to the MX hosts of the recipient's domain. Write ~mx: {}~ for the defaults. See [MX records](routing.md#mx-records)"`
-	Upstreams         []Upstream `yaml:"upstreams" legacy:"ways_out" preview:"evaluated" doc:"Relays to use for failover or load balancing, each with its own transport and TLS policy. They are tried in order. See [Upstreams](routing.md#upstreams)"`
-	Fallback          []string   `yaml:"fallback" type:"list of hosts" show:"result" preview:"evaluated" doc:"Fallback hosts, tried in order if no host from ~hosts~ or ~mx~ can be reached"`
-	Accept            string     `yaml:"accept" type:"transport name" show:"shown" preview:"evaluated" doc:"Delivers with a transport that needs no next-hop host, such as Maildir, a pipe or an LMTP socket"`
-	Redirect          *Redirect  `yaml:"redirect" preview:"evaluated" doc:"Expands the recipient as an alias, using exactly one of ~files~, ~lookups~ and ~data~. See [Aliases and lists](routing.md#aliases-and-lists)"`
-	Copy              string     `yaml:"copy" type:"expression" show:"result" preview:"evaluated" doc:"Returns addresses that receive a copy of the message. Routing then continues for the original recipient"`
-	Journal           string     `yaml:"journal" type:"template" show:"result" preview:"evaluated" doc:"Archive addresses that receive a [journal report](policy.md#journaling) for mail that this router handles. If the router has no other action, routing continues"`
-	Transport         string     `yaml:"transport" type:"transport name" default:"smtp" zero:"unset" show:"shown" preview:"evaluated" doc:"Transport used to deliver to the router's hosts"`
-	TLS               string     `yaml:"tls" type:"keyword" choices:"off try require verify" unset:"~verify~ for named hosts if the transport has ~tls.ca~, otherwise ~try~" preview:"evaluated" doc:"Outbound TLS policy: ~off~, ~try~ (opportunistic), ~require~ (mandatory) or ~verify~ (mandatory, with a verified certificate). See [Outbound TLS](security.md#outbound-tls)"`
-	DANE              string     `yaml:"dane" type:"keyword" choices:"off on require" default:"on" zero:"unset" doc:"DANE policy: ~off~, ~on~ (enforce TLSA records where they exist) or ~require~ (use only hosts that have usable TLSA records)"`
-	MTASTS            string     `yaml:"mta_sts" choices:"on off" unset:"~on~ for ~mx~ routers" doc:"Whether the recipient domain's MTA-STS policy is enforced"`
-	Trace             bool       `yaml:"trace" doc:"Adds a ~traceparent~ header so that the next hop can continue the OpenTelemetry trace. Use it only with trusted hosts. See [Tracing](routing.md#trace-propagation)"`
-	Prefix            []string   `yaml:"prefix" show:"shown" preview:"evaluated" doc:"Restricts the router to local parts with one of these prefixes, such as ~owner-~. The router sees the address without the prefix"`
-	PrefixOptional    bool       `yaml:"prefix_optional" preview:"evaluated" doc:"Makes the router also handle local parts that have none of the prefixes in ~prefix~"`
-	Suffix            []string   `yaml:"suffix" show:"shown" preview:"evaluated" doc:"Restricts the router to local parts with one of these suffixes, such as ~+*~ (~*~ is a wildcard). The router sees the address without the suffix"`
-	SuffixOptional    bool       `yaml:"suffix_optional" preview:"evaluated" doc:"Makes the router also handle local parts that have none of the suffixes in ~suffix~"`
-	ErrorsTo          *string    `yaml:"errors_to" type:"expression" unset:"the original sender" show:"result" preview:"evaluated" doc:"Returns the envelope sender for outbound mail, which also receives bounces. An empty string selects the null sender"`
-	HeadersAdd        []string   `yaml:"headers_add" type:"list of expressions" show:"hidden" preview:"evaluated" doc:"Headers to add on delivery. Each expression returns ~Name: value~, or an empty string to add nothing"`
-	HeadersRemove     []string   `yaml:"headers_remove" type:"list of names" show:"shown" preview:"evaluated" doc:"Headers to remove on delivery. ~X-*~ matches every header with that prefix"`
-	AddressData       string     `yaml:"address_data" type:"expression" show:"hidden" doc:"Returns a string that transports and later routers can read as ~rcpt.data~"`
-	Unseen            bool       `yaml:"unseen" preview:"evaluated" doc:"Delivers a copy through this router and continues routing the recipient with the next one. Applies to ~hosts~, ~mx~ and ~accept~"`
-	More              *bool      `yaml:"more" default:"true" zero:"unset" preview:"evaluated" doc:"If ~false~, a recipient that this router declines is bounced instead of being offered to later routers"`
-	PassRouter        string     `yaml:"pass_router" type:"router name" unset:"the next router" show:"shown" doc:"Later router at which routing continues when this router's result is ~pass~"`
-	RedirectRouter    string     `yaml:"redirect_router" type:"router name" unset:"the first router" show:"shown" preview:"evaluated" doc:"Router at which routing starts for addresses that result from this router's alias expansion"`
-	IgnoreTargetHosts []string   `yaml:"ignore_target_hosts" type:"names from ~nets~" show:"shown" doc:"Networks that this router never connects to. Host addresses in them are ignored. See [Ignoring private addresses](routing.md#ignoring-private-addresses)"`
-	HostFindFailed    string     `yaml:"host_find_failed" type:"keyword" choices:"fail defer pass decline" unset:"~fail~ for ~mx~, ~defer~ for ~hosts~" doc:"Action if no next-hop host is found in DNS: ~fail~ (bounce), ~defer~, ~pass~ (go to ~pass_router~) or ~decline~ (go to the next router)"`
-	Self              string     `yaml:"self" type:"keyword" choices:"fail defer pass decline" unset:"~fail~ for ~mx~, ~defer~ for ~hosts~" doc:"Action if the only next hop is this relay itself: ~fail~ (bounce), ~defer~, ~pass~ (go to ~pass_router~) or ~decline~ (go to the next router)"`
-	PassOnTimeout     bool       `yaml:"pass_on_timeout" doc:"Passes the recipient to the next router if DNS lookups time out. By default, the mail is deferred"`
+	Name              string          `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Name of the router, shown in events and traces"`
+	If                string          `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Selects the recipients that this router handles. Variables: ~client~, ~sender~, ~rcpt~, ~message~, ~header~"`
+	Hosts             Hosts           `yaml:"hosts" type:"list of hosts" show:"result" preview:"evaluated" doc:"Next-hop hosts, tried in order. Hosts in a nested list have equal preference. Hosts can also come from a [lookup table](routing.md#next-hops-in-tables)"`
+	MX                *value.MX       `yaml:"mx" preview:"evaluated" doc:"Delivers to the MX hosts of the recipient's domain. Write ~mx: {}~ for the defaults. See [MX records](routing.md#mx-records)"`
+	Upstreams         []Upstream      `yaml:"upstreams" legacy:"ways_out" preview:"evaluated" doc:"Relays to use for failover or load balancing, each with its own transport and TLS policy. They are tried in order. See [Upstreams](routing.md#upstreams)"`
+	Fallback          []string        `yaml:"fallback" type:"list of hosts" show:"result" preview:"evaluated" doc:"Fallback hosts, tried in order if no host from ~hosts~ or ~mx~ can be reached"`
+	Accept            string          `yaml:"accept" type:"transport name" show:"shown" preview:"evaluated" doc:"Delivers with a transport that needs no next-hop host, such as Maildir, a pipe or an LMTP socket"`
+	Redirect          *value.Redirect `yaml:"redirect" preview:"evaluated" doc:"Expands the recipient as an alias, using exactly one of ~files~, ~lookups~ and ~data~. See [Aliases and lists](routing.md#aliases-and-lists)"`
+	Copy              string          `yaml:"copy" type:"expression" show:"result" preview:"evaluated" doc:"Returns addresses that receive a copy of the message. Routing then continues for the original recipient"`
+	Journal           string          `yaml:"journal" type:"template" show:"result" preview:"evaluated" doc:"Archive addresses that receive a [journal report](policy.md#journaling) for mail that this router handles. If the router has no other action, routing continues"`
+	Transport         string          `yaml:"transport" type:"transport name" default:"smtp" zero:"unset" show:"shown" preview:"evaluated" doc:"Transport used to deliver to the router's hosts"`
+	TLS               string          `yaml:"tls" type:"keyword" choices:"off try require verify" unset:"~verify~ for named hosts if the transport has ~tls.ca~, otherwise ~try~" preview:"evaluated" doc:"Outbound TLS policy: ~off~, ~try~ (opportunistic), ~require~ (mandatory) or ~verify~ (mandatory, with a verified certificate). See [Outbound TLS](security.md#outbound-tls)"`
+	DANE              string          `yaml:"dane" type:"keyword" choices:"off on require" default:"on" zero:"unset" doc:"DANE policy: ~off~, ~on~ (enforce TLSA records where they exist) or ~require~ (use only hosts that have usable TLSA records)"`
+	MTASTS            string          `yaml:"mta_sts" choices:"on off" unset:"~on~ for ~mx~ routers" doc:"Whether the recipient domain's MTA-STS policy is enforced"`
+	Trace             bool            `yaml:"trace" doc:"Adds a ~traceparent~ header so that the next hop can continue the OpenTelemetry trace. Use it only with trusted hosts. See [Tracing](routing.md#trace-propagation)"`
+	Prefix            []string        `yaml:"prefix" show:"shown" preview:"evaluated" doc:"Restricts the router to local parts with one of these prefixes, such as ~owner-~. The router sees the address without the prefix"`
+	PrefixOptional    bool            `yaml:"prefix_optional" preview:"evaluated" doc:"Makes the router also handle local parts that have none of the prefixes in ~prefix~"`
+	Suffix            []string        `yaml:"suffix" show:"shown" preview:"evaluated" doc:"Restricts the router to local parts with one of these suffixes, such as ~+*~ (~*~ is a wildcard). The router sees the address without the suffix"`
+	SuffixOptional    bool            `yaml:"suffix_optional" preview:"evaluated" doc:"Makes the router also handle local parts that have none of the suffixes in ~suffix~"`
+	ErrorsTo          *string         `yaml:"errors_to" type:"expression" unset:"the original sender" show:"result" preview:"evaluated" doc:"Returns the envelope sender for outbound mail, which also receives bounces. An empty string selects the null sender"`
+	HeadersAdd        []string        `yaml:"headers_add" type:"list of expressions" show:"hidden" preview:"evaluated" doc:"Headers to add on delivery. Each expression returns ~Name: value~, or an empty string to add nothing"`
+	HeadersRemove     []string        `yaml:"headers_remove" type:"list of names" show:"shown" preview:"evaluated" doc:"Headers to remove on delivery. ~X-*~ matches every header with that prefix"`
+	AddressData       string          `yaml:"address_data" type:"expression" show:"hidden" doc:"Returns a string that transports and later routers can read as ~rcpt.data~"`
+	Unseen            bool            `yaml:"unseen" preview:"evaluated" doc:"Delivers a copy through this router and continues routing the recipient with the next one. Applies to ~hosts~, ~mx~ and ~accept~"`
+	More              *bool           `yaml:"more" default:"true" zero:"unset" preview:"evaluated" doc:"If ~false~, a recipient that this router declines is bounced instead of being offered to later routers"`
+	PassRouter        string          `yaml:"pass_router" type:"router name" unset:"the next router" show:"shown" doc:"Later router at which routing continues when this router's result is ~pass~"`
+	RedirectRouter    string          `yaml:"redirect_router" type:"router name" unset:"the first router" show:"shown" preview:"evaluated" doc:"Router at which routing starts for addresses that result from this router's alias expansion"`
+	IgnoreTargetHosts []string        `yaml:"ignore_target_hosts" type:"names from ~nets~" show:"shown" doc:"Networks that this router never connects to. Host addresses in them are ignored. See [Ignoring private addresses](routing.md#ignoring-private-addresses)"`
+	HostFindFailed    string          `yaml:"host_find_failed" type:"keyword" choices:"fail defer pass decline" unset:"~fail~ for ~mx~, ~defer~ for ~hosts~" doc:"Action if no next-hop host is found in DNS: ~fail~ (bounce), ~defer~, ~pass~ (go to ~pass_router~) or ~decline~ (go to the next router)"`
+	Self              string          `yaml:"self" type:"keyword" choices:"fail defer pass decline" unset:"~fail~ for ~mx~, ~defer~ for ~hosts~" doc:"Action if the only next hop is this relay itself: ~fail~ (bounce), ~defer~, ~pass~ (go to ~pass_router~) or ~decline~ (go to the next router)"`
+	PassOnTimeout     bool            `yaml:"pass_on_timeout" doc:"Passes the recipient to the next router if DNS lookups time out. By default, the mail is deferred"`
 }
-
-// MX and Redirect hold the settings of two kinds of router.
-type (
-	MX       = value.MX
-	Redirect = value.Redirect
-)
 
 // HasExpression reports whether a host of a router is a template, evaluated for each
 // recipient.

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"quorumta/internal/config/diagnostic"
 )
 
 // TestInvalidRoutersAreRejected adds a router to the example and expects exactly one error.
@@ -61,7 +63,7 @@ func TestInvalidRoutersAreRejected(t *testing.T) {
 	} {
 		t.Run(router, func(t *testing.T) {
 			_, err := Load(writeConfig(t, strings.Replace(example, "routers:\n", "routers:\n  - "+router+"\n", 1)), "")
-			errs, ok := err.(Faults)
+			errs, ok := err.(diagnostic.Faults)
 			if !ok || len(errs) != 1 || !strings.Contains(err.Error(), want) {
 				t.Errorf("got\n%v\nwant\n%s", err, want)
 			}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"quorumta/internal/config/value"
 )
 
 // own2 is the node-specific part of a second node's configuration.
@@ -39,7 +41,7 @@ func TestSharedPartLoadsOnAnotherNode(t *testing.T) {
 	}
 	differ := cmpopts.IgnoreFields(File{}, "Node", "Hostname", "Data", "Cluster", "Admin", "TLS", "Certificates", "Listeners")
 	unexported := cmpopts.IgnoreUnexported(File{})
-	prefixes := cmp.Comparer(func(a, b Prefix) bool { return a == b })
+	prefixes := cmp.Comparer(func(a, b value.Prefix) bool { return a == b })
 	if d := cmp.Diff(first, second, differ, unexported, prefixes); d != "" {
 		t.Errorf("the shared settings differ on n2:\n%s", d)
 	}

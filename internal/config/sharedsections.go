@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/portable"
+	"quorumta/internal/config/value"
 )
 
 // Shares reports whether the key "shared" makes an otherwise node-specific top-level section cluster-wide.
@@ -36,6 +37,6 @@ func (f *File) selectListeners() {
 func (f *File) ListenerNames() []string { return f.listenerNames }
 
 // skipsListener reports whether a listener is only for other nodes.
-func (f *File) skipsListener(l Listener) bool {
+func (f *File) skipsListener(l value.Listener) bool {
 	return len(l.Nodes) > 0 && !slices.Contains(l.Nodes, f.Node)
 }

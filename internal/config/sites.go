@@ -10,12 +10,6 @@ import (
 	"quorumta/internal/policy/providers"
 )
 
-// Site is a rule that sets limits for destinations, and SiteReply a reaction to their SMTP replies.
-type (
-	Site      = value.Site
-	SiteReply = value.SiteReply
-)
-
 // ProviderProfiles returns the table of provider profiles with the file's known_sites overrides applied. The
 // file must have been validated.
 func (f *File) ProviderProfiles() *providers.Table {
@@ -60,7 +54,7 @@ func (c *checker) checkSites() {
 }
 
 // checkSiteReplies validates the reply patterns of a sites rule and their actions.
-func (c *checker) checkSiteReplies(path string, list []SiteReply) {
+func (c *checker) checkSiteReplies(path string, list []value.SiteReply) {
 	for i := range list {
 		r := &list[i]
 		at := path + ".replies[" + strconv.Itoa(i) + "]"

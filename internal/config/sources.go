@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/strict"
 	"quorumta/internal/system/memo"
 )
@@ -32,7 +33,7 @@ type sources struct {
 	// setsPerClient is set if limits.per_client does not come from its default.
 	setsPerClient bool
 	// certificateErrors is the result of CertificateErrors.
-	certificateErrors Faults
+	certificateErrors diagnostic.Faults
 	positions         *positionIndex
 	memo              *memo.Store
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"quorumta/internal/config/value"
 )
 
 // writeSiblings writes files by their paths relative to a configuration file.
@@ -59,7 +61,7 @@ func TestIncludesEqualSingleFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same := cmp.Options{cmpopts.IgnoreUnexported(File{}), cmp.Comparer(func(a, b Prefix) bool { return a == b }), cmp.FilterPath(func(p cmp.Path) bool {
+	same := cmp.Options{cmpopts.IgnoreUnexported(File{}), cmp.Comparer(func(a, b value.Prefix) bool { return a == b }), cmp.FilterPath(func(p cmp.Path) bool {
 		return p.Last().Type().Kind().String() == "string"
 	}, cmp.Comparer(func(a, b string) bool { return filepath.Base(a) == filepath.Base(b) }))}
 	if d := cmp.Diff(whole, f, same); d != "" {
@@ -210,7 +212,7 @@ func TestEnvironmentValuesEqualLiterals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(whole, f, cmpopts.IgnoreUnexported(File{}), cmp.Comparer(func(a, b Prefix) bool { return a == b })); d != "" {
+	if d := cmp.Diff(whole, f, cmpopts.IgnoreUnexported(File{}), cmp.Comparer(func(a, b value.Prefix) bool { return a == b })); d != "" {
 		t.Error(d)
 	}
 	// The shared part keeps the variable references.

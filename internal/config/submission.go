@@ -8,11 +8,8 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Submission configures how a listener completes submitted messages.
-type Submission = value.Submission
-
 // checkSubmission validates a listener's submission settings.
-func (c *checker) checkSubmission(path string, s *Submission) {
+func (c *checker) checkSubmission(path string, s *value.Submission) {
 	if s == nil {
 		return
 	}

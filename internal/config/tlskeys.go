@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 )
 
@@ -28,7 +29,7 @@ func (f *File) usesClientCertificates() bool {
 	if len(f.Listeners) == 0 && f.API.Listen == "" {
 		return false
 	}
-	if slices.ContainsFunc(f.Logins, func(l Login) bool { return l.Certificate }) {
+	if slices.ContainsFunc(f.Logins, func(l value.Login) bool { return l.Certificate }) {
 		return true
 	}
 	return slices.ContainsFunc(f.Expressions(), func(x Expression) bool { return policy.ReadsClientCertificate(x.Text) })

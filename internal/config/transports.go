@@ -13,25 +13,15 @@ import (
 
 // Transport is a delivery method that routers refer to. Exactly one of the kinds is set.
 type Transport struct {
-	Name    string       `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which routers refer to this transport. The transport named ~smtp~ is the default for routers that name none"`
-	SMTP    *egress.SMTP `yaml:"smtp" doc:"Delivers to remote servers over SMTP. See [SMTP](transports.md#smtp)"`
-	LMTP    *LMTP        `yaml:"lmtp" doc:"Delivers to a mailbox server such as Dovecot over LMTP (RFC 2033). See [LMTP](transports.md#lmtp)"`
-	Maildir *Maildir     `yaml:"maildir" doc:"Delivers to local Maildir mailboxes. See [Maildir](transports.md#maildir)"`
-	Mbox    *Mbox        `yaml:"mbox" doc:"Delivers to local mbox files. See [mbox](transports.md#mbox)"`
-	Pipe    *Pipe        `yaml:"pipe" doc:"Delivers by piping the message to a command. See [Pipe](transports.md#pipe)"`
-	HTTP    *HTTP        `yaml:"http" doc:"Delivers by posting the message to an HTTP server. See [HTTP](transports.md#http)"`
-	Discard *Discard     `yaml:"discard" doc:"Discards the message and records it as delivered. Write ~discard: {}~"`
+	Name    string         `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which routers refer to this transport. The transport named ~smtp~ is the default for routers that name none"`
+	SMTP    *egress.SMTP   `yaml:"smtp" doc:"Delivers to remote servers over SMTP. See [SMTP](transports.md#smtp)"`
+	LMTP    *value.LMTP    `yaml:"lmtp" doc:"Delivers to a mailbox server such as Dovecot over LMTP (RFC 2033). See [LMTP](transports.md#lmtp)"`
+	Maildir *value.Maildir `yaml:"maildir" doc:"Delivers to local Maildir mailboxes. See [Maildir](transports.md#maildir)"`
+	Mbox    *value.Mbox    `yaml:"mbox" doc:"Delivers to local mbox files. See [mbox](transports.md#mbox)"`
+	Pipe    *value.Pipe    `yaml:"pipe" doc:"Delivers by piping the message to a command. See [Pipe](transports.md#pipe)"`
+	HTTP    *value.HTTP    `yaml:"http" doc:"Delivers by posting the message to an HTTP server. See [HTTP](transports.md#http)"`
+	Discard *value.Discard `yaml:"discard" doc:"Discards the message and records it as delivered. Write ~discard: {}~"`
 }
-
-// The settings of each kind of transport except SMTP.
-type (
-	LMTP    = value.LMTP
-	Maildir = value.Maildir
-	Mbox    = value.Mbox
-	Pipe    = value.Pipe
-	HTTP    = value.HTTP
-	Discard = value.Discard
-)
 
 // NeedsHosts reports whether the transport delivers to next-hop hosts that a router supplies.
 func (t *Transport) NeedsHosts() bool { return t.SMTP != nil || t.LMTP != nil && t.LMTP.Socket == "" }
@@ -129,7 +119,7 @@ var reservedHTTPHeaders = lazyregexp.New(`(?i)^(content-|transfer-encoding$|host
 var httpHeaderName = lazyregexp.New("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 
 // checkHTTPTransport validates the URL and headers of an HTTP transport.
-func (c *checker) checkHTTPTransport(path string, h *HTTP) {
+func (c *checker) checkHTTPTransport(path string, h *value.HTTP) {
 	if !strings.HasPrefix(h.URL, "https://") && !strings.HasPrefix(h.URL, "http://") {
 		quoted := strconv.Quote(h.URL)
 		if strings.ContainsAny(h.URL, "@?") { // the URL may contain a password
@@ -148,7 +138,7 @@ func (c *checker) checkHTTPTransport(path string, h *HTTP) {
 }
 
 // checkPipeTransport validates the settings of a pipe transport.
-func (c *checker) checkPipeTransport(path string, p *Pipe) {
+func (c *checker) checkPipeTransport(path string, p *value.Pipe) {
 	if len(p.Command) > 0 && !strings.HasPrefix(p.Command[0], "/") {
 		c.errorAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not an absolute path", "no shell is used, so give the program's full path and each argument as a separate list item")
 	}

@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"quorumta/internal/config/diagnostic"
 )
 
 // TestInvalidTransportsAreRejected adds a transport or router to the example and expects exactly one error.
@@ -45,7 +47,7 @@ func TestInvalidTransportsAreRejected(t *testing.T) {
 				text = strings.Replace(text, "routers:\n", "routers:\n  - "+c.router+"\n", 1)
 			}
 			_, err := Load(writeConfig(t, text), "")
-			errs, ok := err.(Faults)
+			errs, ok := err.(diagnostic.Faults)
 			if !ok || len(errs) != 1 || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got\n%v\nwant\n%s", err, c.want)
 			}

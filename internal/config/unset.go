@@ -5,10 +5,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/config/value"
 )
 
 // defaultFailed is the default of keep.failed, unless other retention settings ask for less.
-const defaultFailed = Duration(7 * 24 * time.Hour)
+const defaultFailed = value.Duration(7 * 24 * time.Hour)
 
 // Defaulted returns the paths of the unset keys that are in force although format version 13 left them off:
 // keep.failed, retry_limits.per_message, outage_wait, next_hop_check.interval and each starttls that follows from a ca.

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"quorumta/internal/config/value"
 )
 
 func loadMinimal(t *testing.T, more string) *File {
@@ -18,8 +20,8 @@ func loadMinimal(t *testing.T, more string) *File {
 }
 
 func TestFailedMailIsKeptUnlessRetentionIsZero(t *testing.T) {
-	const day = Duration(24 * time.Hour)
-	for keep, want := range map[string]Duration{
+	const day = value.Duration(24 * time.Hour)
+	for keep, want := range map[string]value.Duration{
 		"{}": 7 * day, "{history: 30d}": 7 * day, "{history: 2d}": 2 * day, "{content: 1h}": 7 * day, "{undelivered: 1d}": 7 * day,
 		"{failed: 0s}": 0, "{content: 0s}": 0, "{undelivered: 0s}": 0, "{content: 0s, failed: 1d}": day,
 	} {
@@ -31,7 +33,7 @@ func TestFailedMailIsKeptUnlessRetentionIsZero(t *testing.T) {
 
 func TestUnsetKeysAreSafeAndWrittenOnesWin(t *testing.T) {
 	f := loadMinimal(t, "retry_limits: {interval: 1h}\nnext_hop_check: {except: [r]}")
-	if !f.RetryLimits.PerMessage || f.OutageWait != Duration(45*time.Second) || f.NextHopCheck.Interval != Duration(15*time.Minute) {
+	if !f.RetryLimits.PerMessage || f.OutageWait != value.Duration(45*time.Second) || f.NextHopCheck.Interval != value.Duration(15*time.Minute) {
 		t.Errorf("the defaults are %+v, %v and %+v", f.RetryLimits, f.OutageWait, f.NextHopCheck)
 	}
 	for _, limits := range []string{"per_message: false", "delay_after_cutoff: true"} {

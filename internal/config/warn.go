@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/lazyregexp"
 )
@@ -91,7 +92,7 @@ func (f *File) weakTLSWarnings() (out []string) {
 func (f *File) isOnlyIgnoredTarget(net string) bool {
 	z := f.Env().NewAnalyzer()
 	return (net == "private" || slices.ContainsFunc(f.Routers, func(r Router) bool { return slices.Contains(r.IgnoreTargetHosts, net) })) &&
-		!slices.ContainsFunc(f.Policy.RCPT, func(r Rule) bool { return z.Analyze(r.If).Uses("nets." + net) })
+		!slices.ContainsFunc(f.Policy.RCPT, func(r value.Rule) bool { return z.Analyze(r.If).Uses("nets." + net) })
 }
 
 // loadBalancerNets returns the names of the networks from which a listener accepts PROXY headers, plus
@@ -110,7 +111,7 @@ func (f *File) loadBalancerNets() []string {
 }
 
 // prefixesOverlap reports whether any prefix in a overlaps one in b.
-func prefixesOverlap(a, b []Prefix) bool {
+func prefixesOverlap(a, b []value.Prefix) bool {
 	for _, p := range a {
 		for _, q := range b {
 			if netip.Prefix(p).Overlaps(netip.Prefix(q)) {
@@ -134,7 +135,7 @@ func (f *File) replyWarnings() []string {
 			out = append(out, f.ErrorAt(path, fmt.Sprintf("%s looks like a variable from another MTA and will not be expanded; write expressions in the form ${client.ip}", name)).Error())
 		}
 	}
-	for stage, rules := range map[string][]Rule{"policy.connect": f.Policy.Connect, "policy.rcpt": f.Policy.RCPT, "policy.content": f.Policy.Content} {
+	for stage, rules := range map[string][]value.Rule{"policy.connect": f.Policy.Connect, "policy.rcpt": f.Policy.RCPT, "policy.content": f.Policy.Content} {
 		for i, r := range rules {
 			path := stage + "[" + strconv.Itoa(i) + "]"
 			warn(path+".reply", r.Reply.Text)

@@ -2,9 +2,6 @@ package config
 
 import "quorumta/internal/config/value"
 
-// Web configures the web UI.
-type Web = value.Web
-
 // checkWebUI validates the web section.
 func (c *checker) checkWebUI() {
 	v := &c.file.Web
@@ -13,5 +10,5 @@ func (c *checker) checkWebUI() {
 	for path, name := range v.Files() {
 		c.checkFile("web."+path, *name)
 	}
-	c.checkListenerLogins("web", &Listener{Logins: v.Logins})
+	c.checkListenerLogins("web", &value.Listener{Logins: v.Logins})
 }

@@ -13,6 +13,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/memory"
+	"quorumta/queue/state/roster"
 )
 
 func must(t *testing.T, err error) {
@@ -24,7 +25,7 @@ func must(t *testing.T, err error) {
 
 // fate is what the cluster must learn about a recipient.
 type fate struct {
-	phase   state.Phase
+	phase   roster.Phase
 	inDoubt bool
 }
 
@@ -40,7 +41,7 @@ func generateFile(t *testing.T, seed uint64) (f *File, acceptedSize int64, want 
 	}
 	add(&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{to, to, to}}, Content: []byte("x"), Size: 1})
 	acceptedSize = f.size
-	pending := fate{phase: state.Pending}
+	pending := fate{phase: roster.Pending}
 	want = []fate{pending, pending, pending}
 	for range 12 {
 		n := uint32(random.IntN(len(want)))
@@ -49,7 +50,7 @@ func generateFile(t *testing.T, seed uint64) (f *File, acceptedSize int64, want 
 		}
 		if random.IntN(5) == 0 {
 			add(&event.Expanded{Recipient: n, Into: []event.Child{{Recipient: to}, {Recipient: to}}, Count: uint32(len(want))})
-			want[n].phase = state.Expanded
+			want[n].phase = roster.Expanded
 			want = append(want, pending, pending)
 			continue
 		}
@@ -59,7 +60,7 @@ func generateFile(t *testing.T, seed uint64) (f *File, acceptedSize int64, want 
 			want[n].inDoubt = true
 		case 1:
 			add(&event.Delivered{Recipients: []uint32{n}})
-			want[n].phase = state.Delivered
+			want[n].phase = roster.Delivered
 		default:
 			add(&event.Returned{Recipients: []uint32{n}})
 		}
@@ -87,7 +88,7 @@ func applyHandover(t *testing.T, f *File) (got []fate) {
 func TestAcceptanceAndOutcomesApplyInOneGroup(t *testing.T) {
 	for seed := range uint64(500) {
 		written, _, want := generateFile(t, seed)
-		if !slices.ContainsFunc(want, func(f fate) bool { return f.phase == state.Pending }) {
+		if !slices.ContainsFunc(want, func(f fate) bool { return f.phase == roster.Pending }) {
 			want = nil
 		}
 		reread, err := ReadFile(written.fs, written.path)
@@ -117,7 +118,7 @@ func TestDamagedOutcomesPutRecipientsInDoubt(t *testing.T) {
 		if (err != nil) != (int64(i) < acceptedSize) {
 			t.Fatalf("byte %d: got the error %v, but the acceptance ends at %d", i, err, acceptedSize)
 		}
-		if err == nil && slices.Contains(applyHandover(t, f), fate{phase: state.Pending}) {
+		if err == nil && slices.Contains(applyHandover(t, f), fate{phase: roster.Pending}) {
 			t.Fatalf("byte %d: a recipient whose delivery may be missing is not in doubt", i)
 		}
 	}

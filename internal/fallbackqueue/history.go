@@ -8,6 +8,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/memory"
+	"quorumta/queue/state/roster"
 )
 
 // history is what has happened to a message, without the attempts that had no effect. Its events carry no content.
@@ -137,7 +138,7 @@ func pendingRecipients(m *state.Message) (pending []uint32) {
 		return nil
 	}
 	for n := range m.Recipients {
-		if m.Recipients[n].Phase == state.Pending {
+		if m.Recipients[n].Phase == roster.Pending {
 			pending = append(pending, uint32(n))
 		}
 	}

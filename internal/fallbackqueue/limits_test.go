@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/system/encryption"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // openWithMessages opens a queue in which an earlier process has left messages. It also returns the size of each.
@@ -31,7 +31,7 @@ func openWithMessages(t *testing.T, count int) (q *Queue, fileBytes int64) {
 // expectFull checks that a message of the given size is refused with the error that clients see as 452.
 func expectFull(t *testing.T, q *Queue, size int64) {
 	t.Helper()
-	if _, err := (&Upload{q: q, size: size}).store(queue.Submission{}); !errors.Is(err, queue.ErrDiskFull) {
+	if _, err := (&Upload{q: q, size: size}).store(intake.Submission{}); !errors.Is(err, intake.ErrDiskFull) {
 		t.Fatalf("storing %d bytes returned %v, want ErrDiskFull", size, err)
 	}
 }
@@ -41,7 +41,7 @@ func TestQueueHoldsTenThousandMessages(t *testing.T) {
 	must(t, q.Ready())
 	must(t, q.reserve(1)) // the last message is being written
 	expectFull(t, q, 1)
-	if err := q.Ready(); !errors.Is(err, queue.ErrDiskFull) {
+	if err := q.Ready(); !errors.Is(err, intake.ErrDiskFull) {
 		t.Errorf("Ready() = %v on a full queue", err)
 	}
 	q.remove(<-q.arrivals)
@@ -103,7 +103,7 @@ func TestFailedWriteUsesNoCapacity(t *testing.T) {
 	q, _ := openWithMessages(t, 0)
 	q.o.FS = readOnlyDisk{q.o.FS}
 	for range 2 {
-		if _, err := (&Upload{q: q, size: 600e6}).store(queue.Submission{}); !errors.Is(err, errors.ErrUnsupported) {
+		if _, err := (&Upload{q: q, size: 600e6}).store(intake.Submission{}); !errors.Is(err, errors.ErrUnsupported) {
 			t.Fatalf("got %v, want the error of the disk", err)
 		}
 	}

@@ -20,8 +20,8 @@ import (
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/errmark"
 	"quorumta/queue"
-	"quorumta/queue/clock"
 	"quorumta/queue/content"
+	"quorumta/queue/intake"
 	"quorumta/queue/spool"
 )
 
@@ -176,7 +176,7 @@ func (q *Queue) Run(ctx context.Context) error {
 	}
 }
 
-// Ready returns nil if a message could be stored now, and otherwise queue.ErrUnavailable or queue.ErrDiskFull.
+// Ready returns nil if a message could be stored now, and otherwise intake.ErrUnavailable or intake.ErrDiskFull.
 func (q *Queue) Ready() error { return q.checkRoom(0) }
 
 // checkRoom is Ready for a message of the given size.
@@ -198,7 +198,7 @@ func (q *Queue) Len() int {
 // AwaitEmpty waits until all messages have been handed over, and reports whether that happened before ctx ended.
 func (q *Queue) AwaitEmpty(ctx context.Context) bool {
 	for q.Len() > 0 {
-		if !clock.Pause(ctx, pollInterval) {
+		if !ctxtime.Sleep(ctx, pollInterval) {
 			return false
 		}
 	}
@@ -235,11 +235,11 @@ func (q *Queue) checkUsable() error {
 // reserve counts a new message against the limits. The errors are those of Ready.
 func (q *Queue) reserve(size int64) error {
 	if err := q.checkUsable(); err != nil {
-		return errmark.With(fmt.Errorf("the fallback queue is unavailable: %w", err), queue.ErrUnavailable)
+		return errmark.With(fmt.Errorf("the fallback queue is unavailable: %w", err), intake.ErrUnavailable)
 	}
 	usage, err := q.o.FS.GetDiskUsage(q.o.Data)
 	if err == nil && usage.AvailBytes < q.o.MinFreeBytes/10+uint64(size) {
-		return errmark.With(errors.New("the disk has no space for the fallback queue"), queue.ErrDiskFull)
+		return errmark.With(errors.New("the disk has no space for the fallback queue"), intake.ErrDiskFull)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -247,7 +247,7 @@ func (q *Queue) reserve(size int64) error {
 	// The handover writes the mail to the Raft log and to the shard's state.
 	fitsHandover := err == nil && usage.AvailBytes >= q.o.MinFreeBytes+uint64(size+2*total)
 	if q.reserved >= maxMessages || (total >= baseBytes && !fitsHandover) {
-		return errmark.With(errors.New("the fallback queue is full"), queue.ErrDiskFull)
+		return errmark.With(errors.New("the fallback queue is full"), intake.ErrDiskFull)
 	}
 	q.reserved++
 	q.reservedBytes += size
@@ -311,7 +311,7 @@ func (q *Queue) serve(ctx context.Context, m *message) {
 			if p.maySend {
 				q.deliver(p.ctx, m)
 			}
-			clock.Pause(p.ctx, delay)
+			ctxtime.Sleep(p.ctx, delay)
 		}
 	}
 }

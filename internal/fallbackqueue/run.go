@@ -12,9 +12,9 @@ import (
 
 	"quorumta/internal/system/encryption"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
 )
@@ -35,7 +35,7 @@ var errTooManyOutcomes = errors.New("the message has too many outcomes for the f
 // record nothing once Options.Deliver has returned.
 type Run struct {
 	// Replica reads the message and its content.
-	Replica    *queue.Leader
+	Replica    *office.Leader
 	Message    *state.Message
 	Recipients []uint32
 
@@ -55,7 +55,7 @@ func (r *Run) Claim(recipients []uint32) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil || r.stored == nil || !r.stored.isDeliverable() {
-		return queue.ErrStale
+		return office.ErrStale
 	}
 	if err := r.appendLocked(&event.Claimed{Recipients: recipients}); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (r *Run) Record(events []event.Event, dsn *event.Accepted) error {
 	defer r.mu.Unlock()
 	switch {
 	case r.stored == nil:
-		return queue.ErrStale
+		return office.ErrStale
 	case r.stored.outcomeBytes+encodedSize(events) > maxOutcomeBytes:
 		return errTooManyOutcomes
 	case dsn != nil:

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/queue"
+	"quorumta/queue/state"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 // because they lose their latest changes in a crash, and apply the log again only under a leader.
 type snapshot struct {
 	Contact time.Time    `json:"contact"`
-	Notes   []queue.Note `json:"notes"`
+	Notes   []state.Note `json:"notes"`
 }
 
 // snapshotPath returns the path of the snapshot file.

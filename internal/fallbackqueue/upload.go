@@ -14,8 +14,8 @@ import (
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/errmark"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/spool"
 )
 
@@ -30,7 +30,7 @@ type Upload struct {
 	ctx    context.Context
 	prefix func(mail.MessageID) []byte
 	// cluster is the upload to the cluster, which cancel interrupts. It has ended if clusterErr is set.
-	cluster    *queue.Upload
+	cluster    *intake.Upload
 	cancel     context.CancelFunc
 	clusterErr error
 	// spool has a copy of the content, unless spoolErr is set.
@@ -40,7 +40,7 @@ type Upload struct {
 }
 
 // Begin starts a message, with the arguments of queue.Queue.BeginDeduplicated. It must end with Commit or Abort.
-func (q *Queue) Begin(ctx context.Context, f *queue.Fingerprint, w queue.OutageWaiter, prefix func(mail.MessageID) []byte) *Upload {
+func (q *Queue) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, prefix func(mail.MessageID) []byte) *Upload {
 	clusterCtx, cancel := context.WithCancel(ctx)
 	u := &Upload{q: q, ctx: ctx, prefix: prefix, cancel: cancel, spool: q.spool.Create()}
 	u.cluster, u.clusterErr = q.o.Cluster.BeginDeduplicated(clusterCtx, f, w, prefix)
@@ -72,7 +72,7 @@ func (u *Upload) Content() (io.Reader, error) {
 }
 
 // Commit accepts the message and returns its ID. On success a quorum or this node has it on stable storage.
-func (u *Upload) Commit(s queue.Submission) (id mail.MessageID, err error) {
+func (u *Upload) Commit(s intake.Submission) (id mail.MessageID, err error) {
 	defer u.Abort()
 	u.tryCluster(func() error {
 		id, err = u.cluster.Commit(s)
@@ -106,7 +106,7 @@ func (u *Upload) tryCluster(step func() error) {
 	}
 	hasCopy := u.spoolErr == nil
 	if shard := u.cluster.Shard(); hasCopy && u.q.o.Cluster.StaysStalled(u.ctx, shard) && u.q.checkRoom(u.size) == nil {
-		u.clusterErr = fmt.Errorf("%w: shard %d has stalled", queue.ErrUnavailable, shard)
+		u.clusterErr = fmt.Errorf("%w: shard %d has stalled", intake.ErrUnavailable, shard)
 		return
 	}
 	size := u.size
@@ -118,19 +118,19 @@ func (u *Upload) tryCluster(step func() error) {
 	})
 	defer timer.Stop()
 	u.clusterErr = step()
-	if errors.Is(u.clusterErr, queue.ErrCommitUnknown) { // submit_wait may be shorter than clusterTimeout
+	if errors.Is(u.clusterErr, intake.ErrCommitUnknown) { // submit_wait may be shorter than clusterTimeout
 		u.q.o.Cluster.SuspectStall()
 	}
 }
 
 // isOutage reports whether err means that the cluster cannot commit, or was too slow.
 func isOutage(err error) bool {
-	causes := []error{queue.ErrUnavailable, queue.ErrDiskFull, queue.ErrCommitUnknown, context.Canceled}
+	causes := []error{intake.ErrUnavailable, intake.ErrDiskFull, intake.ErrCommitUnknown, context.Canceled}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // store adds the message to the fallback queue under a new ID.
-func (u *Upload) store(s queue.Submission) (mail.MessageID, error) {
+func (u *Upload) store(s intake.Submission) (mail.MessageID, error) {
 	q := u.q
 	if err := q.reserve(u.size); err != nil {
 		return "", err
@@ -139,7 +139,7 @@ func (u *Upload) store(s queue.Submission) (mail.MessageID, error) {
 	if err := u.writeFile(f, s); err != nil {
 		q.unreserve(u.size)
 		if errors.Is(err, syscall.ENOSPC) {
-			err = errmark.With(err, queue.ErrDiskFull)
+			err = errmark.With(err, intake.ErrDiskFull)
 		}
 		return "", fmt.Errorf("cannot write to the fallback queue: %w", errors.Join(err, removeDurably(f.fs, f.path)))
 	}
@@ -148,7 +148,7 @@ func (u *Upload) store(s queue.Submission) (mail.MessageID, error) {
 }
 
 // writeFile durably writes the message and its journal report to a new file.
-func (u *Upload) writeFile(f *File, s queue.Submission) error {
+func (u *Upload) writeFile(f *File, s intake.Submission) error {
 	key, err := u.q.o.Keys.Active()
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // A dead letter is the only copy of mail whose sender was never told, so its failed recipients count as still queued.
@@ -31,30 +32,30 @@ func (r *replica) isDeadLetter(id mail.MessageID) bool {
 // a delivery can end.
 func completedStatus(history []state.Record) *state.Message {
 	m := &state.Message{Accepted: *history[0].Event.(*event.Accepted)}
-	add := func(to mail.Recipient, origin state.Origin) {
-		m.Recipients = append(m.Recipients, state.Recipient{Recipient: to, Phase: state.Failed, Origin: origin})
+	add := func(to mail.Recipient, origin roster.Origin) {
+		m.Recipients = append(m.Recipients, roster.Recipient{Recipient: to, Phase: roster.Failed, Origin: origin})
 	}
 	for _, to := range m.Accepted.Envelope.Recipients {
-		add(to, state.Origin{})
+		add(to, roster.Origin{})
 	}
 	for _, record := range history {
 		switch e := record.Event.(type) {
 		case *event.Expanded:
 			if !e.More {
-				m.Recipients[e.Recipient].Phase = state.Expanded
+				m.Recipients[e.Recipient].Phase = roster.Expanded
 			}
 			for _, child := range e.Into {
-				add(child.Recipient, state.Origin{Parent: e.Recipient + 1, Item: child.Item})
+				add(child.Recipient, roster.Origin{Parent: e.Recipient + 1, Item: child.Item})
 			}
 		case *event.Edited:
 			for _, n := range e.Drop {
-				m.Recipients[n].Phase = state.Removed
+				m.Recipients[n].Phase = roster.Removed
 			}
 			for _, added := range e.Add {
 				if added.Instead > 0 {
-					m.Recipients[added.Instead-1].Phase = state.Expanded
+					m.Recipients[added.Instead-1].Phase = roster.Expanded
 				}
-				add(added.Recipient, state.Origin{Parent: added.Instead})
+				add(added.Recipient, roster.Origin{Parent: added.Instead})
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"quorumta/queue/content"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // errUnfinished means that a message has parts but no envelope. Unless data is damaged, no client got 250 for it.
@@ -78,7 +79,7 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 		r.shard.Report(fmt.Errorf("message %s: %w", id, err))
 		m.status = &state.Message{Accepted: m.accepted}
 		for _, recipient := range m.accepted.Envelope.Recipients {
-			m.status.Recipients = append(m.status.Recipients, state.Recipient{Recipient: recipient})
+			m.status.Recipients = append(m.status.Recipients, roster.Recipient{Recipient: recipient})
 		}
 		return m, contentErr
 	}
@@ -98,11 +99,11 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 }
 
 // isHeld reports whether a policy rule holds the recipient.
-func isHeld(r state.Recipient) bool { return r.IsQuarantined() }
+func isHeld(r roster.Recipient) bool { return r.IsQuarantined() }
 
 // recipientOverrides returns the events that repeat an operator's holds and reroutes of single recipients.
 func recipientOverrides(m *state.Message) (changes []event.Event) {
-	holds := map[state.Hold]*event.Held{}
+	holds := map[roster.Hold]*event.Held{}
 	reroutes := map[string]*event.Rerouted{}
 	for _, n := range m.QueuedAmong(nil) {
 		r := &m.Recipients[n]
@@ -166,7 +167,7 @@ func recipientChanges(history []state.Record, m *state.Message) (changes []event
 	}
 	completed := &event.Edited{By: outcomes.Actor, Why: "delivered or failed before the import", Count: uint32(len(m.Recipients))}
 	for n := range m.Recipients {
-		if phase := m.Recipients[n].Phase; phase == state.Delivered || phase == state.Failed || phase == state.Expired || phase == state.Bounced {
+		if phase := m.Recipients[n].Phase; phase == roster.Delivered || phase == roster.Failed || phase == roster.Expired || phase == roster.Bounced {
 			completed.Drop = append(completed.Drop, uint32(n))
 		}
 	}

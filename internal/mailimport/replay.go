@@ -13,6 +13,7 @@ import (
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
 	"quorumta/queue/state/memory"
+	"quorumta/queue/state/roster"
 )
 
 // replica is the state of a shard after its log has been applied in memory. It implements state.Reader and
@@ -217,7 +218,7 @@ func (r *replica) status(id mail.MessageID, history []state.Record, dead []uint3
 		return nil, errors.New("its delivery status is missing")
 	}
 	for _, n := range dead {
-		m.Recipients[n].Phase = state.Pending
+		m.Recipients[n].Phase = roster.Pending
 	}
 	return m, nil
 }

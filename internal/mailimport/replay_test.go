@@ -18,11 +18,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
+	"quorumta/cluster/store/raftlog"
 	"quorumta/internal/mailimport/datadir"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/memory"
+	"quorumta/queue/state/roster"
 )
 
 var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -32,7 +34,7 @@ type source struct {
 	t     *testing.T
 	dir   string
 	store *store.Store
-	log   *store.Log
+	log   *raftlog.Log
 	state *store.State
 	index uint64
 	// applies is set while new entries are also applied to the state.
@@ -242,13 +244,13 @@ func TestImportKeepsRecipientsAndHolds(t *testing.T) {
 		t.Fatalf("the events of the import are rejected: %v", r)
 	}
 	got, _ := state.Load(&rows, id)
-	queued := map[string]state.Phase{}
+	queued := map[string]roster.Phase{}
 	for _, r := range got.Recipients {
 		if r.Phase.IsQueued() {
 			queued[r.Address.Local] = r.Phase
 		}
 	}
-	want := map[string]state.Phase{"held": state.Held, "released": state.Pending, "member": state.Pending}
+	want := map[string]roster.Phase{"held": roster.Held, "released": roster.Pending, "member": roster.Pending}
 	if !maps.Equal(queued, want) || got.HeldBy != "lena" {
 		t.Errorf("queued recipients = %v, held by %q; want %v, held by lena", queued, got.HeldBy, want)
 	}

@@ -11,6 +11,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -128,7 +129,7 @@ func TestFastLazyAndEagerEvaluationAgree(t *testing.T) {
 			f.Sender = mail.Address{Local: r.one("Boss", "x"), Domain: r.one("corp.example", "bad.example")}
 		}
 		r.header(f)
-		f.Vars = mail.Vars{}.With("team", r.one("", "app1", Mark("a, b")))
+		f.Vars = mail.Vars{}.With("team", r.one("", "app1", taint.Mark("a, b")))
 		w.newTransaction()
 		got, err := c.Eval(f)
 		completed := len(w.asked) + len(w.table.asked)
@@ -162,8 +163,8 @@ func TestFastLazyAndEagerEvaluationAgree(t *testing.T) {
 func TestTaintSurvivesTablesAndVariables(t *testing.T) {
 	w := newWorld(t)
 	w.facts.Rcpt = mail.Address{Local: "a,b", Domain: "old.example"}
-	w.facts.Vars = mail.Vars{}.With("own", "x, y").With("theirs", "to "+Mark("a,b"))
-	w.fast.texts = map[string]string{"old.example": "c@d, e@f", "boss@corp.example": "x, " + Mark("p,q") + "@new.example"}
+	w.facts.Vars = mail.Vars{}.With("own", "x, y").With("theirs", "to "+taint.Mark("a,b"))
+	w.fast.texts = map[string]string{"old.example": "c@d, e@f", "boss@corp.example": "x, " + taint.Mark("p,q") + "@new.example"}
 	for expr, want := range map[string]string{
 		`lookups.fast.find(rcpt.domain)`:                           "c@d, e@f",
 		`lookups.fast.find(sender)`:                                "x, p‹,›q@new.example",
@@ -187,8 +188,8 @@ func TestTaintSurvivesTablesAndVariables(t *testing.T) {
 		if got := strings.Replace(showMarkers(marked), `"a‹,›b"`, "a‹,›b", 1); got != want || err != nil {
 			t.Errorf("%s: Marked() = %s, %v; want %s", expr, got, err, want)
 		}
-		if plain, err := text.Eval(w.facts); plain != Plain(marked) || err != nil {
-			t.Errorf("%s: Eval() = %q, %v; want %q", expr, plain, err, Plain(marked))
+		if plain, err := text.Eval(w.facts); plain != taint.Plain(marked) || err != nil {
+			t.Errorf("%s: Eval() = %q, %v; want %q", expr, plain, err, taint.Plain(marked))
 		}
 	}
 }
@@ -213,7 +214,7 @@ func TestFastPathStringsMatchInterpreter(t *testing.T) {
 		text.quick = nil
 		w.newTransaction()
 		want, werr := text.Eval(w.facts)
-		if got != want || Plain(marked) != want || (err == nil) != (werr == nil) {
+		if got != want || taint.Plain(marked) != want || (err == nil) != (werr == nil) {
 			t.Errorf("%s: Eval() = %q, %v; want the interpreter's %q, %v", expr, got, err, want, werr)
 		}
 	}

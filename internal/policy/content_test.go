@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 	"quorumta/mail/parts"
 )
@@ -76,7 +77,7 @@ func TestContentIsReadOnceAndOnDemand(t *testing.T) {
 	if got, err := text.Eval(f); got != ", a.EXE. 12.0 corp.example, list.example EICAR/1" || err != nil {
 		t.Errorf("Eval() = %q, %v; want the part names, score, domains and finding", got, err)
 	}
-	if marked, err := text.Marked(f); err != nil || !IsTainted(marked) || Plain(marked) != ", a.EXE. 12.0 corp.example, list.example EICAR/1" {
+	if marked, err := text.Marked(f); err != nil || !taint.IsTainted(marked) || taint.Plain(marked) != ", a.EXE. 12.0 corp.example, list.example EICAR/1" {
 		t.Errorf("Marked() = %q, %v; want the result of Eval with taint markers", marked, err)
 	}
 	var completed []string

@@ -10,6 +10,7 @@ import (
 	"cel.dev/cel-go/interpreter"
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/internal/policy/taint"
 	"quorumta/internal/policy/taintflow"
 	"quorumta/mail"
 )
@@ -149,7 +150,7 @@ var textFacts = map[string]func(*Facts) string{
 	"rcpt.domain":         func(f *Facts) string { return f.Rcpt.Domain },
 	"rcpt.prefix":         func(f *Facts) string { return f.Prefix },
 	"rcpt.suffix":         func(f *Facts) string { return f.Suffix },
-	"rcpt.data":           func(f *Facts) string { return Plain(f.Data) },
+	"rcpt.data":           func(f *Facts) string { return taint.Plain(f.Data) },
 	"message.application": func(f *Facts) string { return f.application().String() },
 	taintflow.Data:        func(f *Facts) string { return f.Data },
 }
@@ -185,7 +186,7 @@ func (f *activation) ResolveName(name string) (any, bool) {
 	case clientLogins:
 		return types.NewStringList(types.DefaultTypeAdapter, (*Facts)(f).logins()), true
 	case taintflow.Vars:
-		return newVarMap(f.Vars, Plain), true
+		return newVarMap(f.Vars, taint.Plain), true
 	case taintflow.MarkedVars:
 		return newVarMap(f.Vars, asIs), true
 	}

@@ -10,6 +10,7 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
+	"quorumta/internal/policy/taint"
 	"quorumta/internal/policy/taintflow"
 	"quorumta/mail"
 )
@@ -51,7 +52,7 @@ func (e *Env) quickText(x ast.Expr) quickText {
 	case ast.SelectKind:
 		if s := x.AsSelect(); taintflow.IsVars(s.Operand(), nil) && !s.IsTestOnly() {
 			name := s.FieldName()
-			return func(f *Facts) (string, bool) { return Plain(f.Vars.Get(name)), true }
+			return func(f *Facts) (string, bool) { return taint.Plain(f.Vars.Get(name)), true }
 		}
 	case ast.CallKind:
 		return e.quickCall(x.AsCall())
@@ -134,7 +135,7 @@ func (e *Env) quickCall(call ast.CallExpr) quickText {
 		if table != nil && key != nil {
 			return func(f *Facts) (string, bool) {
 				x, ok := quickLookup(f, table, query{kind: name, source: of}, key)
-				return Plain(x.text), ok
+				return taint.Plain(x.text), ok
 			}
 		}
 	}

@@ -2,6 +2,8 @@ package policy
 
 import (
 	"testing"
+
+	"quorumta/internal/policy/taint"
 )
 
 func TestHeloTestsIgnoreCase(t *testing.T) {
@@ -61,7 +63,7 @@ func TestTemplateKeepsCaseOfHelo(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, eval := range []func(*Facts) (string, error){text.Eval, text.Marked} {
-		if got, err := eval(&Facts{Helo: "PC1.Lab"}); err != nil || Plain(got) != "PC1.Lab" {
+		if got, err := eval(&Facts{Helo: "PC1.Lab"}); err != nil || taint.Plain(got) != "PC1.Lab" {
 			t.Errorf("got %q (%v), want the name as it was sent", got, err)
 		}
 	}

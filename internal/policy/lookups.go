@@ -10,6 +10,8 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/ext"
+
+	"quorumta/internal/policy/taint"
 )
 
 // tableValue is the CEL value of lookups.NAME during one evaluation.
@@ -34,9 +36,9 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 			two, three := []*cel.Type{table, key}, []*cel.Type{table, key, cel.StringType}
 			id := "table_" + kind + "_" + name
 			plain = append(plain,
-				cel.MemberOverload(id, two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(kind, Plain, t, key) })),
+				cel.MemberOverload(id, two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(kind, taint.Plain, t, key) })),
 				cel.MemberOverload(id+"_or", three, cel.StringType, cel.OverloadIsNonStrict(),
-					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(kind, Plain, args) })))
+					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(kind, taint.Plain, args) })))
 			marked = append(marked,
 				cel.Overload(id+"_marked", two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(kind, asIs, t, key) })),
 				cel.Overload(id+"_or_marked", three, cel.StringType, cel.OverloadIsNonStrict(),

@@ -66,8 +66,8 @@ func TestOnlyUntrustedInputIsMarked(t *testing.T) {
 		if showMarkers(got) != want || err != nil {
 			t.Errorf("%s: Marked() =\n\t%s\nwant\n\t%s\nerror: %v", expr, showMarkers(got), want, err)
 		}
-		if plain, err := text.Eval(&f); plain != Plain(got) || err != nil {
-			t.Errorf("%s: Eval() = %q, want %q as from Marked(); error: %v", expr, plain, Plain(got), err)
+		if plain, err := text.Eval(&f); plain != taint.Plain(got) || err != nil {
+			t.Errorf("%s: Eval() = %q, want %q as from Marked(); error: %v", expr, plain, taint.Plain(got), err)
 		}
 	}
 }
@@ -100,43 +100,43 @@ func TestAddressDataKeepsTaintMarkers(t *testing.T) {
 
 func TestParsersTreatTaintedCharactersAsData(t *testing.T) {
 	for text, want := range map[string]mail.Address{
-		Mark("a@b,c") + "@new.example":                     {Local: "a@b,c", Domain: "new.example"},
-		taint.MarkAddress(`"a\"@b\\"@old.example`):         {Local: `a"@b\`, Domain: "old.example"},
-		taint.MarkAddress("a.b@[ipv6:::1]"):                {Local: "a.b", Domain: "[ipv6:::1]"},
-		"x-" + Mark("@one:two") + "@new.example":           {Local: "x-@one:two", Domain: "new.example"},
-		`"` + Mark(`a"b`) + `"@new.example`:                {Local: `a"b`, Domain: "new.example"},
-		"info@" + Mark("x.example"):                        {Local: "info", Domain: "x.example"},
-		"x y" + Mark("@") + "@new.example":                 {},
-		"info@" + Mark("a@x.example"):                      {},
-		Mark("stranger@ext.example"):                       {},
-		Mark("a>,<b") + "@" + Mark("x.example,evil@ext.x"): {},
+		taint.Mark("a@b,c") + "@new.example":                           {Local: "a@b,c", Domain: "new.example"},
+		taint.MarkAddress(`"a\"@b\\"@old.example`):                     {Local: `a"@b\`, Domain: "old.example"},
+		taint.MarkAddress("a.b@[ipv6:::1]"):                            {Local: "a.b", Domain: "[ipv6:::1]"},
+		"x-" + taint.Mark("@one:two") + "@new.example":                 {Local: "x-@one:two", Domain: "new.example"},
+		`"` + taint.Mark(`a"b`) + `"@new.example`:                      {Local: `a"b`, Domain: "new.example"},
+		"info@" + taint.Mark("x.example"):                              {Local: "info", Domain: "x.example"},
+		"x y" + taint.Mark("@") + "@new.example":                       {},
+		"info@" + taint.Mark("a@x.example"):                            {},
+		taint.Mark("stranger@ext.example"):                             {},
+		taint.Mark("a>,<b") + "@" + taint.Mark("x.example,evil@ext.x"): {},
 	} {
-		got, err := ParseAddress(text)
+		got, err := taint.ParseAddress(text)
 		if got != want || (err != nil) != (want == mail.Address{}) {
 			t.Errorf("ParseAddress(%s) = %+v, %v; want %+v", showMarkers(text), got, err, want)
 		}
 	}
 	for text, want := range map[string]string{
-		"/var/mail/" + Mark("joe.doe"):   "/var/mail/joe.doe",
-		"/var/mail/" + Mark("..a"):       "/var/mail/..a",
-		"/var/mail/" + Mark("a/b"):       "",
-		"/var/mail/" + Mark(".."):        "",
-		"/var/mail/." + Mark(".") + "/x": "",
-		"/var/mail/" + Mark("a\nb"):      "",
-		"/var/../" + Mark("a,b"):         "/var/../a,b",
+		"/var/mail/" + taint.Mark("joe.doe"):   "/var/mail/joe.doe",
+		"/var/mail/" + taint.Mark("..a"):       "/var/mail/..a",
+		"/var/mail/" + taint.Mark("a/b"):       "",
+		"/var/mail/" + taint.Mark(".."):        "",
+		"/var/mail/." + taint.Mark(".") + "/x": "",
+		"/var/mail/" + taint.Mark("a\nb"):      "",
+		"/var/../" + taint.Mark("a,b"):         "/var/../a,b",
 	} {
-		if got, err := Path(text); got != want || (err != nil) != (want == "") {
+		if got, err := taint.Path(text); got != want || (err != nil) != (want == "") {
 			t.Errorf("Path(%s) = %q, %v; want %q", showMarkers(text), got, err, want)
 		}
 	}
 	for text, want := range map[string]string{
-		`/bin/x "a b"  c`:                  `/bin/x "a b"  c`,
-		`/bin/x ` + Mark(`a "b\`) + ` c`:   `/bin/x "a \"b\\" c`,
-		`/bin/x --to=` + Mark(`a b`):       `/bin/x "--to=a b"`,
-		`/bin/x "to ` + Mark(`"a b`) + `"`: `/bin/x "to \"a b"`,
-		`/bin/x 'to ` + Mark(`'a b`) + `'`: `/bin/x "to 'a b"`,
+		`/bin/x "a b"  c`:                        `/bin/x "a b"  c`,
+		`/bin/x ` + taint.Mark(`a "b\`) + ` c`:   `/bin/x "a \"b\\" c`,
+		`/bin/x --to=` + taint.Mark(`a b`):       `/bin/x "--to=a b"`,
+		`/bin/x "to ` + taint.Mark(`"a b`) + `"`: `/bin/x "to \"a b"`,
+		`/bin/x 'to ` + taint.Mark(`'a b`) + `'`: `/bin/x "to 'a b"`,
 	} {
-		if got := Command(text); got != want {
+		if got := taint.Command(text); got != want {
 			t.Errorf("Command(%s) = %s, want %s", showMarkers(text), got, want)
 		}
 	}
@@ -176,7 +176,7 @@ func FuzzMarked(f *testing.F) {
 		facts := Facts{Rcpt: mail.Address{Local: local, Domain: "x.example"}}
 		with, err := text.Marked(&facts)
 		without, errPlain := text.Eval(&facts)
-		if (err == nil) != (errPlain == nil) || Plain(with) != without {
+		if (err == nil) != (errPlain == nil) || taint.Plain(with) != without {
 			t.Fatalf("%s: Marked() = %q, %v; want it to match Eval() = %q, %v", text, showMarkers(with), err, without, errPlain)
 		}
 		if strings.ContainsAny(with, `|,/:"\@<>()[]`+"\n\r\t '#;") {
@@ -192,7 +192,7 @@ func TestReplaceMatchesPreservesTaint(t *testing.T) {
 		t.Fatal(err)
 	}
 	for expr, want := range map[string]string{
-		`rcpt.local.replaceMatches(r"^(\w)(.*)$", "|$1:$2")`: "|a:" + Mark(",b"),
+		`rcpt.local.replaceMatches(r"^(\w)(.*)$", "|$1:$2")`: "|a:" + taint.Mark(",b"),
 		`"x@y".replaceMatches("@", "@z.")`:                   "x@z.y",
 		`rcpt.local.replaceMatches("[^a-z]+", ":fail:")`:     "a:fail:b",
 	} {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -31,8 +32,8 @@ func TestTemplates(t *testing.T) {
 		if got, err := template.Eval(w.facts); got != want || err != nil || template.Constant() != !strings.Contains(text, "${") {
 			t.Errorf("%s: Eval() = %q, %v; want %q", text, got, err, want)
 		}
-		if marked, err := template.Marked(w.facts); Plain(marked) != want || err != nil {
-			t.Errorf("%s: Plain(Marked()) = %q, %v; want %q", text, Plain(marked), err, want)
+		if marked, err := template.Marked(w.facts); taint.Plain(marked) != want || err != nil {
+			t.Errorf("%s: Plain(Marked()) = %q, %v; want %q", text, taint.Plain(marked), err, want)
 		}
 	}
 	template, err := w.env.Template("to ${rcpt.local}, x")

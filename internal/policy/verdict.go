@@ -38,14 +38,11 @@ func (v Verdict) Reply() mail.Reply {
 // overrides all routers.
 const FilterVar = "access_filter"
 
-// Action is a parsed action from an access table or a policy service.
-type Action = access.Action
-
 // ParseAction parses an action from a table or a policy service, ignoring case: "REJECT text", "550 5.7.1
 // text", "ERROR:5.7.1:550 text", "DISCARD" and the rest of access(5). RELAY accepts, while OK and DUNNO decide
 // nothing. Missing parts of a reply default to those of Verdict.Reply. An error describes the expected syntax,
 // and is a temporary failure.
-func ParseAction(text string) (Action, error) {
+func ParseAction(text string) (access.Action, error) {
 	a, err := access.Parse(taint.OneLine(text))
 	own := Verdict(a.Do).Reply()
 	if a.Reply.Code == 0 {

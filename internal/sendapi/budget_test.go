@@ -13,8 +13,11 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/internal/admin"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/notes"
+	"quorumta/queue/state"
 )
 
 // suppressor returns a function that adds a new suppression for an application, with a reason of the given size.
@@ -45,16 +48,16 @@ func TestUpgradeSeparatesBudgets(t *testing.T) {
 				for suppress("news", size) == nil {
 				}
 			}
-			stored := len(q.Notes(suppressions))
-			suspension := queue.Note{Key: "suspend/login/news", By: "op", Why: strings.Repeat("x", 200)}
-			if err := q.NoteBy(t.Context(), suspension); !errors.Is(err, queue.ErrNoteStoreFull) {
+			stored := len(q.Notes(admin.SuppressionKeys))
+			suspension := state.Note{Key: "suspend/login/news", By: "op", Why: strings.Repeat("x", 200)}
+			if err := q.NoteBy(t.Context(), suspension); !errors.Is(err, notes.ErrFull) {
 				t.Fatalf("at format version %d, NoteBy() = %v, want the shared limit to apply", older, err)
 			}
 			level.Store(event.ApplicationsVersion)
 			if err := errors.Join(q.NoteBy(t.Context(), suspension), q.Note(t.Context(), "audit/other/1", "x", time.Time{}), suppress("shop", 200)); err != nil {
 				t.Errorf("after the upgrade from format version %d: %v", older, err)
 			}
-			if err := suppress("news", 0); !errors.Is(err, queue.ErrNoteStoreFull) || !strings.Contains(err.Error(), "application news has used up its budget for suppressions") {
+			if err := suppress("news", 0); !errors.Is(err, notes.ErrFull) || !strings.Contains(err.Error(), "application news has used up its budget for suppressions") {
 				t.Errorf("adding to a list that is over its budget: %v, want an error that names the budget", err)
 			}
 			if got := len(q.Notes(suppressionPrefix("news"))); got != stored {
@@ -76,11 +79,11 @@ func TestSuppressionsAreCountedPerApplication(t *testing.T) {
 			}
 		}
 		suppress := suppressor(t, q)
-		if last, more, other := suppress("news", 0), suppress("news", 0), suppress("shop", 0); last != nil || other != nil || !errors.Is(more, queue.ErrNoteStoreFull) {
+		if last, more, other := suppress("news", 0), suppress("news", 0), suppress("shop", 0); last != nil || other != nil || !errors.Is(more, notes.ErrFull) {
 			t.Errorf("the last suppression: %v; one more: %v; another application's: %v; want only the second to fail", last, more, other)
 		}
 		level.Store(event.ApplicationsVersion - 1)
-		if err := suppress("shop", 0); !errors.Is(err, queue.ErrNoteStoreFull) {
+		if err := suppress("shop", 0); !errors.Is(err, notes.ErrFull) {
 			t.Errorf("without budgets: %v, want half of the entries to be left to operators", err)
 		}
 	})

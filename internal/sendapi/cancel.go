@@ -9,6 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	"quorumta/queue"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/search/words"
 )
 
@@ -20,9 +22,9 @@ func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
 	}
 	if response.Message.State != "ended" {
 		removal := queue.Change{Act: queue.ActionRemove, By: "application " + callerOf(ctx).application, Reason: "cancelled"}
-		own := queue.Selection{Scope: &words.Scope{Apps: []string{response.Message.Owner}}} // which spares blind copies
+		own := query.Selection{Scope: &words.Scope{Apps: []string{response.Message.Owner}}} // which spares blind copies
 		_, err = s.o.Queue.ChangeOne(ctx, removal, response.Message.ID, own)
-		if err != nil && !errors.Is(err, queue.ErrNotFound) {
+		if err != nil && !errors.Is(err, office.ErrNotFound) {
 			return nil, err
 		}
 		if response, err = s.show(ctx, &Show{ID: q.ID}); err != nil {

@@ -13,6 +13,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // Webhooks get the same events as MessageEvents.
@@ -27,7 +28,7 @@ func TestApplicationNeitherSeesNorCancelsACopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := u.Commit(queue.Submission{Application: event.Application{Name: "shop"}, Envelope: mail.Envelope{Recipients: []mail.Recipient{
+	id, err := u.Commit(intake.Submission{Application: event.Application{Name: "shop"}, Envelope: mail.Envelope{Recipients: []mail.Recipient{
 		{Address: mail.Address{Local: "archive", Domain: "vault.example"}, Copy: true}, {Address: mail.Address{Local: "b", Domain: "y.example"}},
 	}}})
 	deferred := func(recipients ...uint32) error {

@@ -14,8 +14,9 @@ import (
 	adminapi "quorumta/internal/admin/api"
 	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
 )
@@ -31,7 +32,7 @@ const (
 )
 
 // positions holds a reader's position in the log of each shard.
-type positions map[uint16]queue.ApplicationCursor
+type positions map[uint16]state.ApplicationCursor
 
 // String encodes the positions as a cursor, such as "1.20443.18274.0,2.20443.91.3".
 func (p positions) String() string {
@@ -51,7 +52,7 @@ func parseCursor(cursor string) (positions, error) {
 	}
 	for one := range strings.SplitSeq(cursor, ",") {
 		var shard uint16
-		var at queue.ApplicationCursor
+		var at state.ApplicationCursor
 		if n, err := fmt.Sscanf(one, "%d.%d.%d.%d", &shard, &at.Day, &at.Index, &at.N); n != 4 || err != nil {
 			return nil, invalid("cursor: invalid value; use the cursor from a previous response")
 		}
@@ -114,7 +115,7 @@ func (s *Server) waitToPoll(ctx context.Context) bool {
 }
 
 // toEventList converts history records to API events.
-func toEventList(appEvents []queue.ApplicationEvent) []Event {
+func toEventList(appEvents []query.ApplicationEvent) []Event {
 	out := []Event{}
 	histories := map[mail.MessageID]*visibleHistory{}
 	for i := range appEvents {
@@ -159,7 +160,7 @@ func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 	view := search.NewView(history, open, true)
 	open, history = view.Message, view.History
 	if len(history) == 0 || !sentBy(history, callerOf(ctx).application) {
-		return nil, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
+		return nil, fmt.Errorf("%w: %s", office.ErrNotFound, id)
 	}
 	response, to := &Shown{History: []Event{}}, admin.Recipients(history)
 	for _, r := range history {

@@ -12,7 +12,8 @@ import (
 	"quorumta/internal/admin"
 	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/notes"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -50,7 +51,7 @@ type follower struct {
 	// handle processes an event and returns the endpoint's response, if any.
 	handle func(context.Context, appEvent) (response string, err error)
 	// readEvents is Queue.ApplicationEvents.
-	readEvents func(ctx context.Context, application string, after map[uint16]queue.ApplicationCursor, since time.Time, limit int) ([]queue.ApplicationEvent, error)
+	readEvents func(ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int) ([]query.ApplicationEvent, error)
 	// show is Queue.Show.
 	show func(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error)
 	// readErr is the error of the last read, or nil.
@@ -135,7 +136,7 @@ func (f *follower) read(ctx context.Context) bool {
 		since = time.Time{}
 	}
 	events, err := f.readPage(ctx, since)
-	if errors.Is(err, queue.ErrCursorExpired) {
+	if errors.Is(err, query.ErrCursorExpired) {
 		f.s.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
 	}
@@ -158,7 +159,7 @@ func (f *follower) read(ctx context.Context) bool {
 }
 
 // readPage returns the next events, and adapts the following read to the length of their histories.
-func (f *follower) readPage(ctx context.Context, since time.Time) ([]queue.ApplicationEvent, error) {
+func (f *follower) readPage(ctx context.Context, since time.Time) ([]query.ApplicationEvent, error) {
 	limit := pageSize
 	if f.longHistory {
 		limit = maxPending
@@ -167,7 +168,7 @@ func (f *follower) readPage(ctx context.Context, since time.Time) ([]queue.Appli
 	events, err := f.readEvents(ctx, f.application, f.at, since, limit)
 	f.readPause = 0
 	if len(events) > 0 {
-		f.longHistory = slices.ContainsFunc(events, func(t queue.ApplicationEvent) bool { return len(t.History) > pageSize })
+		f.longHistory = slices.ContainsFunc(events, func(t query.ApplicationEvent) bool { return len(t.History) > pageSize })
 	}
 	if f.longHistory && len(events) < limit {
 		f.readPause = min(readPauseFactor*time.Since(start), maxReadPause)
@@ -265,7 +266,7 @@ func (s *Server) followers() map[string]*followerSpec {
 
 // activeWebhooks returns the webhooks of applications that still have a key, so that a revoked application
 // receives no more events.
-func activeWebhooks(applications []string, hooks []queue.Note) (active []queue.Note) {
+func activeWebhooks(applications []string, hooks []state.Note) (active []state.Note) {
 	for _, n := range hooks {
 		application, _, _ := strings.Cut(strings.TrimPrefix(n.Key, webhookPrefix), "/")
 		if slices.Contains(applications, application) {
@@ -294,12 +295,12 @@ func (s *Server) autoSuppress(ctx context.Context, application string, t appEven
 		if e.FeedbackType != "" {
 			reason = admin.ComplaintReason + e.FeedbackType
 		}
-		n := queue.Note{Why: strings.ToValidUTF8(reason[:min(len(reason), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.Suppress)}
+		n := state.Note{Why: strings.ToValidUTF8(reason[:min(len(reason), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.Suppress)}
 		if !n.Until.After(s.now()) {
 			continue
 		}
 		_, err = s.suppress(ctx, application, a, n, e.EventID)
-		if errors.Is(err, queue.ErrNoteStoreFull) { // the only cost is another rejection later
+		if errors.Is(err, notes.ErrFull) { // the only cost is another rejection later
 			s.o.Log.WarnContext(ctx, "cannot suppress a recipient because the suppression list is full", "application", application, "id", t.Event().ID, "error", err)
 			continue
 		}

@@ -17,6 +17,9 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/query"
+	"quorumta/queue/state"
 )
 
 // A failure to read events is logged once, and so is the recovery.
@@ -25,7 +28,7 @@ func TestReadFailureIsLoggedOnce(t *testing.T) {
 	var err error
 	f := &follower{
 		s: &Server{o: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}, application: "shop", name: "orders",
-		readEvents: func(context.Context, string, map[uint16]queue.ApplicationCursor, time.Time, int) ([]queue.ApplicationEvent, error) {
+		readEvents: func(context.Context, string, map[uint16]state.ApplicationCursor, time.Time, int) ([]query.ApplicationEvent, error) {
 			return nil, err
 		},
 	}
@@ -77,7 +80,7 @@ func send(t *testing.T, q *queue.Queue, application string) {
 	for until := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		u, err := q.Begin(t.Context(), func(id mail.MessageID) []byte { return []byte("Message-ID: <" + id + "@x.example>\r\n\r\n") })
 		if err == nil {
-			_, err = u.Commit(queue.Submission{
+			_, err = u.Commit(intake.Submission{
 				Envelope:    mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "b", Domain: "y.example"}}}},
 				Application: event.Application{Name: application},
 			})

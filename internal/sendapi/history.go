@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"quorumta/internal/admin"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
 )
@@ -57,12 +57,12 @@ func findRepeatedDeferrals(history []state.Record) map[deferral]bool {
 
 // appEvent is a stored event with the visible form of its history.
 type appEvent struct {
-	*queue.ApplicationEvent
+	*query.ApplicationEvent
 	visible *visibleHistory
 }
 
 // newAppEvent pairs t with its visible history. It reuses known, which may be nil, if that was made from the same slice.
-func newAppEvent(t *queue.ApplicationEvent, known *visibleHistory) appEvent {
+func newAppEvent(t *query.ApplicationEvent, known *visibleHistory) appEvent {
 	if known == nil || len(known.stored) != len(t.History) || &known.stored[0] != &t.History[0] {
 		known = newVisibleHistory(t.History)
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -20,9 +20,9 @@ func TestEventsOfMailingShareTheirHistory(t *testing.T) {
 			accepted.Envelope.Recipients = append(accepted.Envelope.Recipients, mail.Recipient{Address: to})
 			history = append(history, state.Record{ID: accepted.ID, Event: &event.Deferred{Recipients: []uint32{uint32(i)}}})
 		}
-		page := make([]queue.ApplicationEvent, n)
+		page := make([]query.ApplicationEvent, n)
 		for i := range page {
-			page[i] = queue.ApplicationEvent{History: history, Record: i + 1}
+			page[i] = query.ApplicationEvent{History: history, Record: i + 1}
 		}
 		return testing.AllocsPerRun(1, func() {
 			if got := toEventList(page); len(got) != n || got[n-1].Recipient != fmt.Sprintf("m%d@list.example", n-1) {

@@ -17,8 +17,8 @@ import (
 
 	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 )
 
 const (
@@ -51,7 +51,7 @@ func (s *Server) checkSameContent(ctx context.Context, c *Client, id mail.Messag
 		return nil, nil
 	}
 	_, history, err := s.o.Queue.Show(ctx, id)
-	if errors.Is(err, queue.ErrNotFound) || err == nil && len(history) == 0 {
+	if errors.Is(err, office.ErrNotFound) || err == nil && len(history) == 0 {
 		return nil, nil
 	}
 	if err != nil {

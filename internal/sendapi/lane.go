@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 )
 
 // maxRefused limits the messages whose rejected events await a retry. They do not block the events of other
@@ -25,7 +26,7 @@ var errRefused = errors.New("the webhook endpoint rejected the event")
 type lane struct {
 	id mail.MessageID
 	// events carry their History until the first of them is rejected.
-	events  []queue.ApplicationEvent
+	events  []query.ApplicationEvent
 	refused bool
 	// visible belongs to the History of the event that was handled last, or is nil.
 	visible *visibleHistory
@@ -111,7 +112,7 @@ func (f *follower) processLane(ctx context.Context, l *lane, full bool) (respons
 	for len(l.events) > 0 && ctx.Err() == nil {
 		t := &l.events[0]
 		lastResponse, err := "", f.reloadHistory(ctx, l)
-		if errors.Is(err, queue.ErrNotFound) { // expired from the history
+		if errors.Is(err, office.ErrNotFound) { // expired from the history
 			l.events = nil
 			return response
 		}
@@ -169,7 +170,7 @@ func (l *lane) dropHistory() {
 
 // reloadHistory reads the message's history again if dropHistory has freed it.
 func (f *follower) reloadHistory(ctx context.Context, l *lane) error {
-	if !slices.ContainsFunc(l.events, func(t queue.ApplicationEvent) bool { return t.History == nil }) {
+	if !slices.ContainsFunc(l.events, func(t query.ApplicationEvent) bool { return t.History == nil }) {
 		return nil
 	}
 	_, history, err := f.show(ctx, l.id)

@@ -13,8 +13,9 @@ import (
 	"unsafe"
 
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -30,13 +31,13 @@ func (s *fakeHistory) add(id string) {
 	s.all = append(s.all, state.Record{ID: mail.MessageID(id), At: time.Now(), Event: &event.Accepted{ID: mail.MessageID(id)}})
 }
 
-func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]queue.ApplicationCursor, _ time.Time, limit int) (events []queue.ApplicationEvent, err error) {
+func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]state.ApplicationCursor, _ time.Time, limit int) (events []query.ApplicationEvent, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(events) < limit && int(after[1].Index) < len(s.all) {
 		record := s.all[after[1].Index]
-		after[1] = queue.ApplicationCursor{Index: after[1].Index + 1}
-		events = append(events, queue.ApplicationEvent{Shard: 1, ApplicationCursor: after[1], History: []state.Record{record}})
+		after[1] = state.ApplicationCursor{Index: after[1].Index + 1}
+		events = append(events, query.ApplicationEvent{Shard: 1, ApplicationCursor: after[1], History: []state.Record{record}})
 	}
 	return events, nil
 }
@@ -49,7 +50,7 @@ func (s *fakeHistory) show(_ context.Context, id mail.MessageID) (*state.Message
 			return nil, []state.Record{r}, nil
 		}
 	}
-	return nil, nil, queue.ErrNotFound
+	return nil, nil, office.ErrNotFound
 }
 
 // Rejected events, however many, do not block other messages' events, and are retried later.
@@ -132,7 +133,7 @@ func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 
 func TestHandledEventReleasesItsHistory(t *testing.T) {
 	history := make([]state.Record, 2)
-	array := []queue.ApplicationEvent{{History: history}, {History: history, Record: 1}}
+	array := []query.ApplicationEvent{{History: history}, {History: history, Record: 1}}
 	l := &lane{events: array}
 	l.removeFirst()
 	l.dropHistory()

@@ -15,8 +15,8 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -75,7 +75,7 @@ func TestRepeatedDeferralIsPostedOnce(t *testing.T) {
 		record, k int
 		before    bool
 	}{{0, 0, false}, {0, 1, false}, {1, 0, true}, {2, 0, false}, {3, 0, false}, {3, 1, true}} {
-		if got := newAppEvent(&queue.ApplicationEvent{History: h, Record: x.record}, nil).isRepeatedDeferral(x.k); got != x.before {
+		if got := newAppEvent(&query.ApplicationEvent{History: h, Record: x.record}, nil).isRepeatedDeferral(x.k); got != x.before {
 			t.Errorf("isRepeatedDeferral(record %d, recipient %d) = %t, want %t", x.record, x.k, got, x.before)
 		}
 	}
@@ -83,7 +83,7 @@ func TestRepeatedDeferralIsPostedOnce(t *testing.T) {
 
 // An application without a key gets no events.
 func TestRevokedApplicationGetsNoWebhooks(t *testing.T) {
-	hooks := []queue.Note{{Key: "webhook/crm/a"}, {Key: "webhook/shop/a"}, {Key: "webhook/shop/b"}, {Key: "webhook/shop.eu/a"}}
+	hooks := []state.Note{{Key: "webhook/crm/a"}, {Key: "webhook/shop/a"}, {Key: "webhook/shop/b"}, {Key: "webhook/shop.eu/a"}}
 	for want, applications := range map[string][]string{"": nil, "webhook/shop/a webhook/shop/b": {"shop", "new"}, "webhook/crm/a webhook/shop.eu/a": {"crm", "shop.eu"}} {
 		var keys []string
 		for _, n := range activeWebhooks(applications, hooks) {

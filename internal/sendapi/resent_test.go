@@ -10,6 +10,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // MessageEvents and webhooks read the same events, under the API key and under the name that a rule assigned.
@@ -20,7 +21,7 @@ func TestApplicationFollowsItsResentMail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	original, err := u.Commit(queue.Submission{
+	original, err := u.Commit(intake.Submission{
 		Envelope:    mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "b", Domain: "y.example"}}}},
 		Application: event.Application{Name: "shop", Tags: mail.Vars{{Name: "order", Text: "77"}}},
 		Assigned:    mail.NamedApplication("billing"), OwnClient: true, Trace: event.Trace{TraceID: [16]byte{1}},

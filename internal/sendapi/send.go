@@ -18,8 +18,8 @@ import (
 	"quorumta/internal/admin"
 	"quorumta/internal/sendapi/compose"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 const (
@@ -122,7 +122,7 @@ func (q *Send) setMetadata(c *Client) error {
 	if c.Said, err = q.contentHash(); err != nil {
 		return invalid("%v", err)
 	}
-	c.Fingerprint = queue.NamedFingerprint("application "+c.Name, q.Key)
+	c.Fingerprint = intake.NamedFingerprint("application "+c.Name, q.Key)
 	return nil
 }
 

@@ -30,6 +30,10 @@ import (
 	"quorumta/internal/system/tracing"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/notes"
+	"quorumta/queue/office"
+	"quorumta/queue/query"
 )
 
 // Options holds the dependencies and settings of a Server. All fields are required unless stated otherwise.
@@ -82,7 +86,7 @@ type Client struct {
 	Addr netip.Addr
 	event.Application
 	// Fingerprint identifies the message's idempotency key. It is nil if there is none.
-	Fingerprint *queue.Fingerprint
+	Fingerprint *intake.Fingerprint
 	// Resubmitted says that a message with this key was accepted before, so rate limits do not apply.
 	Resubmitted bool
 	// Span is the span of the request. It is invalid if the request has no trace context.
@@ -231,13 +235,13 @@ func toAPIError(err error) error {
 	if !errors.As(err, &apiErr) {
 		code := connect.CodeInternal
 		switch {
-		case errors.Is(err, queue.ErrNotFound):
+		case errors.Is(err, office.ErrNotFound):
 			code = connect.CodeNotFound
-		case errors.Is(err, queue.ErrCursorExpired):
+		case errors.Is(err, query.ErrCursorExpired):
 			code = connect.CodeOutOfRange
-		case errors.Is(err, queue.ErrNoteStoreFull):
+		case errors.Is(err, notes.ErrFull):
 			code = connect.CodeResourceExhausted
-		case errors.Is(err, queue.ErrNoteTooLong):
+		case errors.Is(err, notes.ErrTooLong):
 			code = connect.CodeInvalidArgument
 		default: // our own failures are temporary, so the request can be retried
 			code = connect.CodeUnavailable

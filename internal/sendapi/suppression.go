@@ -13,10 +13,9 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/notes"
+	"quorumta/queue/state"
 )
-
-// suppressions starts the keys of all suppressions.
-const suppressions = admin.SuppressionKeys
 
 const (
 	// maxSuppressed limits the number of one application's suppressions; the queue limits their size. Before
@@ -29,19 +28,16 @@ const (
 )
 
 // suppressionPrefix returns the key prefix of an application's suppressions.
-func suppressionPrefix(application string) string { return suppressions + application + "/" }
+func suppressionPrefix(application string) string { return admin.SuppressionKeys + application + "/" }
 
 // suppressionKey returns the key of an application's suppression of a.
 func suppressionKey(application string, a mail.Address) string {
 	return suppressionPrefix(application) + a.Key()
 }
 
-// suppressionValue is the stored value of a suppression.
-type suppressionValue = admin.SuppressionValue
-
 // suppressionOf converts a stored entry to its API form.
-func suppressionOf(n queue.Note) Suppression {
-	var v suppressionValue
+func suppressionOf(n state.Note) Suppression {
+	var v admin.SuppressionValue
 	_ = json.Unmarshal([]byte(n.Value), &v) // written by this package
 	out := Suppression{Address: v.Address, EventID: v.EventID, Why: n.Why, Since: api.Time{Time: n.At}}
 	if !n.Until.IsZero() {
@@ -85,18 +81,18 @@ func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppre
 			return nil, invalid("until: must be in the future")
 		}
 	}
-	return s.suppress(ctx, callerOf(ctx).application, mailbox.Address, queue.Note{Why: q.Why, Until: until}, "")
+	return s.suppress(ctx, callerOf(ctx).application, mailbox.Address, state.Note{Why: q.Why, Until: until}, "")
 }
 
 // suppress commits a suppression of a for the application. n supplies the reason and expiry.
-func (s *Server) suppress(ctx context.Context, application string, a mail.Address, n queue.Note, eventID string) (*Suppression, error) {
+func (s *Server) suppress(ctx context.Context, application string, a mail.Address, n state.Note, eventID string) (*Suppression, error) {
 	n.Key, n.By = suppressionKey(application, a), "application "+application
 	if _, known := s.o.Queue.LookupNote(n.Key); !known {
 		if err := s.checkSuppressionCount(application); err != nil {
 			return nil, err
 		}
 	}
-	value, err := json.Marshal(suppressionValue{Address: a.String(), EventID: eventID})
+	value, err := json.Marshal(admin.SuppressionValue{Address: a.String(), EventID: eventID})
 	if err != nil {
 		return nil, err
 	}
@@ -114,9 +110,9 @@ func (s *Server) checkSuppressionCount(application string) error {
 	q := s.o.Queue
 	switch {
 	case len(q.Notes(suppressionPrefix(application))) >= maxSuppressed:
-		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", queue.ErrNoteStoreFull, application, maxSuppressed)
-	case !q.NoteBudgetsApply() && len(q.Notes(suppressions)) >= q.NoteCapacity()/suppressedShare:
-		return fmt.Errorf("%w: all applications share one limit until the cluster's upgrade is finished", queue.ErrNoteStoreFull)
+		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", notes.ErrFull, application, maxSuppressed)
+	case !q.NoteBudgetsApply() && len(q.Notes(admin.SuppressionKeys)) >= q.NoteCapacity()/suppressedShare:
+		return fmt.Errorf("%w: all applications share one limit until the cluster's upgrade is finished", notes.ErrFull)
 	}
 	return nil
 }

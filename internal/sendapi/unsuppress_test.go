@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/state"
 )
 
 func TestOnlyARecentBounceIsAMistakenSuppression(t *testing.T) {
@@ -25,7 +25,7 @@ func TestOnlyARecentBounceIsAMistakenSuppression(t *testing.T) {
 			"manual":    {"{}", "unsubscribed", time.Second, true},
 		} {
 			a := mail.Address{Local: name, Domain: "else.example"}
-			if err := q.NoteBy(t.Context(), queue.Note{Key: suppressionKey("news", a), Value: c.value, Why: c.reason}); err != nil {
+			if err := q.NoteBy(t.Context(), state.Note{Key: suppressionKey("news", a), Value: c.value, Why: c.reason}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(c.age)

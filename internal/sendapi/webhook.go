@@ -18,6 +18,7 @@ import (
 	"quorumta/internal/system/encryption"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/state"
 )
 
 // A webhook and its progress are shared key-value entries, so that any node can take over delivery. Their keys
@@ -263,7 +264,7 @@ func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, er
 }
 
 // webhookFollower returns the follower for a stored webhook, or false if the webhook cannot be loaded.
-func (s *Server) webhookFollower(n queue.Note) (*follower, bool) {
+func (s *Server) webhookFollower(n state.Note) (*follower, bool) {
 	application, name, _ := strings.Cut(strings.TrimPrefix(n.Key, webhookPrefix), "/")
 	h, ok, _ := s.loadHook(application, name) // a node without the key hands over its shards, and so the posting
 	p := &webhookSender{s: s, hook: h}

@@ -69,5 +69,5 @@ func (e *election) hasPort(member string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), portQueryTimeout)
 	defer cancel()
 	has, err := callPort.Call(ctx, e.node.Call, member, struct{}{})
-	return has || err != nil && !errors.Is(err, cluster.ErrNoMethod)
+	return has || err != nil && !errors.Is(err, rpc.ErrNoMethod)
 }

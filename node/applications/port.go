@@ -20,10 +20,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
 	adminapi "quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/policy/submission"
@@ -53,7 +55,7 @@ type Options struct {
 	// Known returns the current provider profiles.
 	Known func() *providers.Table
 	// TLS returns the TLS configuration of a listener.
-	TLS   func(*config.Listener) *tls.Config
+	TLS   func(*value.Listener) *tls.Config
 	Guard clientlimit.Guard
 	// Guesses tracks the node's failed logins.
 	Guesses    *lockout.Table
@@ -197,7 +199,7 @@ func (p *Port) connect(c sendapi.Client) (net.Conn, error) {
 // scopedSearch returns a search function that is restricted to one application's messages. This relies on
 // query terms being ANDed.
 func (p *Port) scopedSearch() func(context.Context, string, adminapi.SearchRequest) (*adminapi.Search, error) {
-	client := p.o.Admin.ClientFor("applications", api.Permissions{Role: string(cluster.RoleViewer)})
+	client := p.o.Admin.ClientFor("applications", api.Permissions{Role: string(control.RoleViewer)})
 	return func(ctx context.Context, application string, q adminapi.SearchRequest) (*adminapi.Search, error) {
 		q.Query = "app:" + application + " " + q.Query
 		q.WithoutCopies = true

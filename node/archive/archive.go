@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/group"
 	"quorumta/cluster/store/backup"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/snapshot"
@@ -72,7 +74,7 @@ func (a *Archive) addPin() error {
 }
 
 // Write writes a backup to w at up to rate bytes per second (0 means unlimited). It fails with
-// cluster.ErrNotLeader if a shard has no leader.
+// group.ErrNotLeader if a shard has no leader.
 // A node's encoded settings, unless they are nil, go at the start of the backup's attachment.
 func (a *Archive) Write(ctx context.Context, w io.Writer, settings []byte, rate int64, progress func(api.Progress)) error {
 	keys := a.node.Map().NeededKeys()
@@ -123,7 +125,7 @@ func (a *Archive) readStored(ctx context.Context) (items string, attachment back
 		if items, err = encodeItems(ctx, a.node); err == nil && a.Attachment != nil {
 			attachment, err = a.Attachment(ctx)
 		}
-		if err != nil || attachment == nil || slices.EqualFunc(before, a.node.Map().Items, func(x, y cluster.Item) bool { return x.Number == y.Number }) {
+		if err != nil || attachment == nil || slices.EqualFunc(before, a.node.Map().Items, func(x, y control.Item) bool { return x.Number == y.Number }) {
 			return items, attachment, err
 		}
 	}
@@ -160,7 +162,7 @@ func (a *Archive) openSource(ctx context.Context, shard uint16) (*source, error)
 func (a *Archive) openSourceAt(ctx context.Context, shard uint16, leader string) (*source, error) {
 	switch leader {
 	case "":
-		return nil, fmt.Errorf("%w, and no other leader is known", cluster.ErrNotLeader)
+		return nil, fmt.Errorf("%w, and no other leader is known", group.ErrNotLeader)
 	case a.node.Name():
 		view, done, err := a.pin(ctx, shard)
 		if err != nil {

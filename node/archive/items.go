@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/node/founding/inherited"
 )
@@ -14,7 +13,7 @@ import (
 type itemSource interface {
 	Map() control.Map
 	MapChanged() <-chan struct{}
-	StoredContent(context.Context, cluster.Item) ([]byte, error)
+	StoredContent(context.Context, control.Item) ([]byte, error)
 }
 
 // encodeItems returns the cluster's stored items in the backup's format. If an item is replaced while they are
@@ -22,8 +21,8 @@ type itemSource interface {
 func encodeItems(ctx context.Context, node itemSource) (string, error) {
 	for try := 1; ; try++ {
 		changed := node.MapChanged()
-		text, err := inherited.Encode(node.Map(), func(x cluster.Item) ([]byte, error) { return node.StoredContent(ctx, x) })
-		if !errors.Is(err, cluster.ErrVersionConflict) || try == maxTries {
+		text, err := inherited.Encode(node.Map(), func(x control.Item) ([]byte, error) { return node.StoredContent(ctx, x) })
+		if !errors.Is(err, control.ErrVersionConflict) || try == maxTries {
 			return text, err
 		}
 		select {

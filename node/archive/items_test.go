@@ -6,7 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/node/founding/inherited"
 )
@@ -15,15 +14,15 @@ import (
 type renewingSource struct{ number, final uint64 }
 
 func (s *renewingSource) Map() control.Map {
-	return control.Map{Items: []cluster.Item{{Name: "oauth/out", Number: s.number}}}
+	return control.Map{Items: []control.Item{{Name: "oauth/out", Number: s.number}}}
 }
 
 func (s *renewingSource) MapChanged() <-chan struct{} { return nil }
 
-func (s *renewingSource) StoredContent(_ context.Context, x cluster.Item) ([]byte, error) {
+func (s *renewingSource) StoredContent(_ context.Context, x control.Item) ([]byte, error) {
 	s.number = min(s.number+1, s.final)
 	if x.Number != s.number {
-		return nil, cluster.ErrVersionConflict
+		return nil, control.ErrVersionConflict
 	}
 	return []byte("token"), nil
 }
@@ -37,7 +36,7 @@ func TestBackupRereadsReplacedItems(t *testing.T) {
 		if names, err := inherited.Names(text); err != nil || names["oauth/out"] != 1 {
 			t.Errorf("the backup has the items %v (%v), want one token", names, err)
 		}
-		if _, err := encodeItems(t.Context(), &renewingSource{number: 1, final: maxTries + 1}); !errors.Is(err, cluster.ErrVersionConflict) {
+		if _, err := encodeItems(t.Context(), &renewingSource{number: 1, final: maxTries + 1}); !errors.Is(err, control.ErrVersionConflict) {
 			t.Errorf("encodeItems() with an item that keeps changing = %v, want ErrOvertaken", err)
 		}
 	})

@@ -9,8 +9,8 @@ import (
 
 	"quorumta/internal/policy"
 	"quorumta/internal/security/clientlimit"
-	"quorumta/internal/security/login"
 	"quorumta/internal/security/login/lockout"
+	"quorumta/mail"
 	"quorumta/smtp"
 	"quorumta/smtp/rates"
 )
@@ -47,7 +47,7 @@ func (g *Guard) Check(ctx context.Context, logins []string, name, password strin
 		return "", err
 	}
 	account, err := g.Logins.Check(ctx, logins, name, password)
-	if err == nil && (account != "" || !g.lockouts.RecordWrongPassword(clientlimit.AddrKey(client), login.Fold(name), password)) {
+	if err == nil && (account != "" || !g.lockouts.RecordWrongPassword(clientlimit.AddrKey(client), mail.FoldLogin(name), password)) {
 		g.Tried(ctx, client, name, account != "")
 	}
 	return account, err

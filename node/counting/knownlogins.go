@@ -8,7 +8,7 @@ import (
 
 	"quorumta/cluster/counters"
 	"quorumta/internal/security/clientlimit"
-	"quorumta/internal/security/login"
+	"quorumta/mail"
 )
 
 // Many applications can share one address, such as a NAT gateway, and many clients one account. Failed logins
@@ -39,7 +39,7 @@ func addressKey(client netip.Addr) counters.Key {
 
 // accountKey returns the counter in set for an account at client.
 func accountKey(set string, client netip.Addr, name string) counters.Key {
-	return counters.Key{Set: set, Name: login.Fold(name) + " from " + clientlimit.AddrKey(client)}
+	return counters.Key{Set: set, Name: mail.FoldLogin(name) + " from " + clientlimit.AddrKey(client)}
 }
 
 // isKnownLoginCount reports whether x is one of the counts above, which operators do not need to see.

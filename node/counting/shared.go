@@ -12,6 +12,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/counters"
+	"quorumta/cluster/group"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/errmark"
@@ -136,7 +137,7 @@ func (s Shared) resetCounts(ctx context.Context, rate, key string) (*api.Done, e
 		}
 	}
 	if err = errors.Join(err, unconfirmed); err != nil {
-		err = errmark.With(err, cluster.ErrUnknownOutcome)
+		err = errmark.With(err, group.ErrUnknownOutcome)
 	}
 	return done, err
 }

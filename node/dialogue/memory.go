@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/smtp"
 )
 
@@ -41,7 +41,7 @@ func (*store) MayEditHeader() error { return nil }
 const trialID mail.MessageID = "00000000000000000000"
 
 // Begin implements smtp.Store.
-func (s *store) Begin(_ context.Context, _ *queue.Fingerprint, _ queue.OutageWaiter, _ func(mail.MessageID) []byte) (smtp.Upload, error) {
+func (s *store) Begin(_ context.Context, _ *intake.Fingerprint, _ intake.OutageWaiter, _ func(mail.MessageID) []byte) (smtp.Upload, error) {
 	return &upload{store: s}, nil
 }
 
@@ -61,7 +61,7 @@ func (u *upload) Content() (io.Reader, error) { return bytes.NewReader(u.content
 func (*upload) Abort() {}
 
 // Commit implements smtp.Upload by printing the envelope and the actions of rules.
-func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
+func (u *upload) Commit(s intake.Submission) (mail.MessageID, error) {
 	printf := func(format string, a ...any) { _, _ = fmt.Fprintf(u.out, "  "+format+"\n", a...) }
 	printf("accepted: from <%s>, %d bytes, by %s", s.Envelope.From, u.content.Len(), strings.Join(event.RuleNames(s.Rules), ", "))
 	if !s.Assigned.IsZero() {

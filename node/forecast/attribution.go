@@ -12,8 +12,8 @@ import (
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/security/login"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 )
 
 // historyTimeout limits reading the history of one message.
@@ -187,12 +187,12 @@ func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recorded
 func (a *Attribution) readMessage(ctx context.Context, id mail.MessageID) (m *recorded) {
 	reading, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	span := queue.Span{From: id, Before: queue.FirstID(id.Time().Add(time.Second))}
-	_, _ = a.queue.Histories(reading, span, func(h *queue.History) error { // an error leaves m nil
+	span := query.Span{From: id, Before: query.FirstID(id.Time().Add(time.Second))}
+	_, _ = a.queue.Histories(reading, span, func(h *query.History) error { // an error leaves m nil
 		if h.Records[0].ID == id {
 			m = fromHistory(ctx, a.queue, h)
 		}
-		return queue.ErrStopScan
+		return query.ErrStopScan
 	})
 	return m
 }

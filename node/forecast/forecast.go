@@ -16,17 +16,18 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/panics"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/smtp"
 )
 
 // History is the part of *queue.Queue that a replay reads.
 type History interface {
-	Histories(ctx context.Context, s queue.Span, f func(*queue.History) error) (stale []uint16, err error)
-	HasContent(h *queue.History) bool
-	Sent(ctx context.Context, h *queue.History, size int64) (io.Reader, error)
+	Histories(ctx context.Context, s query.Span, f func(*query.History) error) (stale []uint16, err error)
+	HasContent(h *query.History) bool
+	Sent(ctx context.Context, h *query.History, size int64) (io.Reader, error)
 	Strain() time.Duration
 }
 
@@ -81,7 +82,7 @@ func (r *Result) Gaps() (gaps []string) {
 type recorded struct {
 	smtp.Recorded
 	// history is nil for a rejection. report is set for a message that we generated.
-	history *queue.History
+	history *query.History
 	report  *event.Accepted
 	// greylisted records whether each greylist key that the current configuration queried was new.
 	greylisted map[string]bool
@@ -184,7 +185,7 @@ func runConcurrently(ctx context.Context, steps ...func(context.Context) error) 
 // its recorded results are not used.
 func markChangedFilters(current *config.File, c *Configuration) {
 	for i, row := range c.File.Filters {
-		same := func(old config.Filter) bool {
+		same := func(old value.Filter) bool {
 			old.If, old.OnError, old.Size, old.Timeout = row.If, row.OnError, row.Size, row.Timeout
 			return reflect.DeepEqual(old, row)
 		}

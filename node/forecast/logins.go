@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/security/login"
 	"quorumta/node/rules"
@@ -91,7 +91,7 @@ func (s *side) possibleBackends(ctx context.Context, name string, backends []str
 // and the choice matters.
 func (s *side) inferOrigin(ctx context.Context, name string, backends []string) login.Origin {
 	possible := s.possibleBackends(ctx, name, backends)
-	restricts := func(l config.Login) bool { return l.Senders != "" && slices.Contains(possible, l.Name) }
+	restricts := func(l value.Login) bool { return l.Senders != "" && slices.Contains(possible, l.Name) }
 	if len(possible) == 0 || len(possible) > 1 && (s.changes.touch("logins") || slices.ContainsFunc(s.config.File.Logins, restricts)) {
 		return ""
 	}

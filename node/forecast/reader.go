@@ -9,8 +9,8 @@ import (
 
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/policy"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/smtp"
 )
 
@@ -41,7 +41,7 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	r.startedAt, r.resumedAt = time.Now(), time.Now()
 	refused := r.openRejections(ctx)
 	onRejection := func(one *rejectlog.Refusal) error { return r.addRejection(ctx, one) }
-	stale, err := r.Queue.Histories(ctx, queue.Span{From: queue.FirstID(r.Since), Before: queue.FirstID(r.Until)}, func(h *queue.History) error {
+	stale, err := r.Queue.Histories(ctx, query.Span{From: query.FirstID(r.Since), Before: query.FirstID(r.Until)}, func(h *query.History) error {
 		if err := refused.Until(ctx, h.Records[0].At.Add(time.Millisecond), onRejection); err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	if err == nil && !r.timeIsUp() {
 		err = refused.Until(ctx, time.Time{}, onRejection)
 	}
-	if err != nil && err != queue.ErrStopScan {
+	if err != nil && err != query.ErrStopScan {
 		return nil, err
 	}
 	if len(stale) > 0 {
@@ -63,7 +63,7 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 }
 
 // addMessage queues an accepted message for replay.
-func (r *reader) addMessage(ctx context.Context, h *queue.History) error {
+func (r *reader) addMessage(ctx context.Context, h *query.History) error {
 	if m := fromHistory(ctx, r.Queue, h); m != nil {
 		return r.add(ctx, m)
 	}
@@ -72,7 +72,7 @@ func (r *reader) addMessage(ctx context.Context, h *queue.History) error {
 
 // fromHistory prepares an accepted message for replay. It returns nil if no rule ran on the message. The content
 // is read from q until ctx ends.
-func fromHistory(ctx context.Context, q History, h *queue.History) *recorded {
+func fromHistory(ctx context.Context, q History, h *query.History) *recorded {
 	a := h.Accepted()
 	if a.Resent.Of != "" {
 		return nil
@@ -128,7 +128,7 @@ func (r *reader) add(ctx context.Context, m *recorded) error {
 		return err
 	}
 	if r.batch = make([]*recorded, 0, batchSize); r.timeIsUp() {
-		return queue.ErrStopScan
+		return query.ErrStopScan
 	}
 	if latency := r.Queue.Strain(); latency > yieldThreshold {
 		select {

@@ -10,8 +10,8 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/policy"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -55,7 +55,7 @@ type effect struct {
 // countMessage counts an accepted message, its recipients and its first attempts. It omits attempts that say
 // nothing about the current configuration, because they would raise the failure rate that a trial tolerates: those
 // under a configuration that was rolled back, and those that failed for a local cause that has been repaired.
-func (t *tally) countMessage(h *queue.History) {
+func (t *tally) countMessage(h *query.History) {
 	t.Messages++
 	if a := h.Accepted(); a.Client.Listener != "" {
 		t.accepted += len(a.Envelope.Recipients)

@@ -11,8 +11,8 @@ import (
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 )
 
 // An outsider is a client that has not authenticated and is not trusted. It can cause as many failures as it
@@ -84,14 +84,14 @@ func (a *Attribution) baselineLocked(ctx context.Context) *baseline {
 	b := &baseline{clients: map[string]*baselineClient{}, delivered: map[mail.Address]bool{}}
 	reading, cancel := context.WithTimeout(ctx, baselineTimeout)
 	defer cancel()
-	span := queue.Span{From: queue.FirstID(a.Pushed.Add(-baselineWindow)), Before: queue.FirstID(a.Pushed)}
+	span := query.Span{From: query.FirstID(a.Pushed.Add(-baselineWindow)), Before: query.FirstID(a.Pushed)}
 	// After an error, the mail that has been read will have to do.
-	_, _ = a.queue.Histories(reading, span, func(h *queue.History) error {
+	_, _ = a.queue.Histories(reading, span, func(h *query.History) error {
 		if m := fromHistory(ctx, a.queue, h); m != nil && m.Client.Listener != "" {
 			b.add(m)
 		}
 		if max(len(b.clients), len(b.delivered)) >= maxBaselineEntries {
-			return queue.ErrStopScan
+			return query.ErrStopScan
 		}
 		return nil
 	})
@@ -182,7 +182,7 @@ func (a *Attribution) replayAnonymouslyLocked(ctx context.Context, m *recorded) 
 
 // firstFailure returns the kind of the first delivery failure in h that names the router, and those of its
 // recipients that the client gave. ok is false if there is none.
-func firstFailure(h *queue.History, router string) (kind event.ErrorKind, to []mail.Address, ok bool) {
+func firstFailure(h *query.History, router string) (kind event.ErrorKind, to []mail.Address, ok bool) {
 	for _, r := range h.Records {
 		if _, undelivered := event.FirstAttempt(r.Event); undelivered == 0 || event.AttemptOf(r.Event).Router != router {
 			continue

@@ -10,13 +10,13 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 var (
 	available = Observation{MaxWait: 45 * time.Second}
-	electing  = Observation{Queue: queue.ErrUnavailable, Reachable: 3, Members: 3, MaxWait: 45 * time.Second}
-	alone     = Observation{Queue: queue.ErrUnavailable, Reachable: 1, Members: 3, MaxWait: 45 * time.Second}
+	electing  = Observation{Queue: intake.ErrUnavailable, Reachable: 3, Members: 3, MaxWait: 45 * time.Second}
+	alone     = Observation{Queue: intake.ErrUnavailable, Reachable: 1, Members: 3, MaxWait: 45 * time.Second}
 )
 
 // process is a running Monitor whose checks the test makes, so that it can leave some out.

@@ -19,7 +19,7 @@ import (
 
 	"quorumta/internal/system/ctxtime"
 	"quorumta/node/internal/withdrawal"
-	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 const (
@@ -133,7 +133,7 @@ func (m *Monitor) Check() *Problem {
 		return &Problem{Draining, "draining"}
 	case outage != nil:
 		return outage
-	case errors.Is(o.Queue, queue.ErrDiskFull):
+	case errors.Is(o.Queue, intake.ErrDiskFull):
 		return &Problem{DiskFull, o.Queue.Error()}
 	case errors.Is(o.Dependency, withdrawal.ErrOverloaded):
 		return &Problem{Overloaded, o.Dependency.Error()}
@@ -231,7 +231,7 @@ func (m *Monitor) record(o Observation) (outage *Problem, slow bool) {
 	if !o.SlowDisk {
 		m.lastFast = now
 	}
-	unavailable := o.Waiting != nil || o.Keys != nil || (o.Queue != nil && !errors.Is(o.Queue, queue.ErrDiskFull))
+	unavailable := o.Waiting != nil || o.Keys != nil || (o.Queue != nil && !errors.Is(o.Queue, intake.ErrDiskFull))
 	m.hadQuorum = !unavailable || o.Reachable > o.Members/2
 	if unavailable {
 		outage = m.classifyLocked(o, now)

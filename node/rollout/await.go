@@ -7,7 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
@@ -74,7 +75,7 @@ func (r *Rollout) checkApplied(ctx context.Context, n *api.PushedNode, digest st
 // downGrace is how long a member must be down before an RPC to it is abandoned. A busy one can miss some heartbeats.
 const downGrace = 2 * time.Second
 
-// untilDown returns a transport whose RPCs fail with cluster.ErrUnreachable once the member is known to be down.
+// untilDown returns a transport whose RPCs fail with wire.ErrUnreachable once the member is known to be down.
 func (r *Rollout) untilDown(send rpc.Transport) rpc.Transport {
 	return func(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 		ctx, cancel := context.WithCancelCause(ctx)
@@ -83,11 +84,11 @@ func (r *Rollout) untilDown(send rpc.Transport) rpc.Transport {
 		defer cancel(nil)
 		watcher.Go(func() {
 			r.awaitDown(ctx, node)
-			cancel(cluster.ErrUnreachable)
+			cancel(wire.ErrUnreachable)
 		})
 		response, err := send(ctx, node, method, request)
-		if err != nil && errors.Is(context.Cause(ctx), cluster.ErrUnreachable) {
-			return nil, cluster.ErrUnreachable
+		if err != nil && errors.Is(context.Cause(ctx), wire.ErrUnreachable) {
+			return nil, wire.ErrUnreachable
 		}
 		return response, err
 	}
@@ -104,5 +105,5 @@ func (r *Rollout) awaitDown(ctx context.Context, name string) {
 
 // isDown reports whether a member is known to be down.
 func (r *Rollout) isDown(name string) bool {
-	return slices.ContainsFunc(r.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name && !n.Alive })
+	return slices.ContainsFunc(r.o.Node.Nodes(), func(n survey.Node) bool { return n.Name == name && !n.Alive })
 }

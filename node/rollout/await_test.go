@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
 )
 
@@ -38,7 +38,7 @@ func TestPushDoesNotWaitForNodeThatGoesDown(t *testing.T) {
 			hung.handlers[method] = func(ctx context.Context, _ string, _ []byte) ([]byte, error) {
 				hung.unannounced.Store(true)
 				<-ctx.Done()
-				return nil, cluster.ErrUnreachable
+				return nil, wire.ErrUnreachable
 			}
 			start := time.Now()
 			out, err := c.nodes[0].Push(t.Context(), api.PushRequest{Text: sharedText(2), By: "ann"})

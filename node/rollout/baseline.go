@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
@@ -168,7 +169,7 @@ func (r *Rollout) storeBaseline(ctx context.Context, h *history, next scope.Part
 	if b.Digest == next.Digest || r.exposesSecrets(b.Part, next) {
 		return h, b, nil
 	}
-	if err := r.storeConfig(ctx, cluster.Item{Name: configItem, Label: b.Digest, By: api.BaselineAuthor}, b.Text, h.last.Number); err != nil {
+	if err := r.storeConfig(ctx, control.Item{Name: configItem, Label: b.Digest, By: api.BaselineAuthor}, b.Text, h.last.Number); err != nil {
 		return nil, b, err
 	}
 	if err := r.syncMap(ctx); err != nil {
@@ -176,7 +177,7 @@ func (r *Rollout) storeBaseline(ctx context.Context, h *history, next scope.Part
 	}
 	stored := r.history()
 	if stored.newest.Number != h.newest.Number || stored.last.Label != b.Digest {
-		return nil, b, cluster.ErrVersionConflict
+		return nil, b, control.ErrVersionConflict
 	}
 	stored.newest = stored.last
 	stored.configs = append(stored.configs, stored.last)
@@ -195,7 +196,7 @@ func (r *Rollout) exposesSecrets(b, next scope.Part) bool {
 
 // irreversible returns those of the edited files that a rollback from next to the configuration previous cannot restore.
 // b is the result of storeBaseline.
-func (r *Rollout) irreversible(ctx context.Context, edited edits, previous cluster.Item, b baseline, next scope.Part) []string {
+func (r *Rollout) irreversible(ctx context.Context, edited edits, previous control.Item, b baseline, next scope.Part) []string {
 	if len(edited) == 0 || previous.Number == 0 {
 		return edited.names()
 	}

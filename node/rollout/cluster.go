@@ -7,6 +7,9 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/group"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/system/rpc"
 )
@@ -15,13 +18,13 @@ import (
 type Cluster interface {
 	Map() control.Map
 	MapChanged() <-chan struct{}
-	Keep(ctx context.Context, x cluster.Item, content []byte, before uint64, retain int) error
-	Content(ctx context.Context, x cluster.Item) ([]byte, error)
+	Keep(ctx context.Context, x control.Item, content []byte, before uint64, retain int) error
+	Content(ctx context.Context, x control.Item) ([]byte, error)
 
 	Name() string
-	Nodes() []cluster.NodeStatus
+	Nodes() []survey.Node
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
-	Handle(method string, h cluster.Handler)
+	Handle(method string, h wire.Handler)
 
 	Leader(shard cluster.ShardID) string
 	Term(shard cluster.ShardID) (term uint64, ok bool)
@@ -56,12 +59,12 @@ type mapVersion struct {
 // map includes every committed change.
 func (r *Rollout) serveVersion(context.Context, struct{}) (mapVersion, error) {
 	if _, ok := r.o.Node.Term(controlGroup); !ok {
-		return mapVersion{}, cluster.ErrNotLeader
+		return mapVersion{}, group.ErrNotLeader
 	}
 	return mapVersion{r.o.Node.Map().Version}, nil
 }
 
-// noQuorumError is a cluster.ErrNotLeader for a control group whose leader did not respond in time.
+// noQuorumError is a group.ErrNotLeader for a control group whose leader did not respond in time.
 type noQuorumError struct{}
 
 // Error implements error.
@@ -69,8 +72,8 @@ func (noQuorumError) Error() string {
 	return "the control group, which stores the cluster's configuration, has no quorum; a majority of its members must be running"
 }
 
-// Unwrap returns cluster.ErrNotLeader.
-func (noQuorumError) Unwrap() error { return cluster.ErrNotLeader }
+// Unwrap returns group.ErrNotLeader.
+func (noQuorumError) Unwrap() error { return group.ErrNotLeader }
 
 // SyncMap waits until this node's cluster map includes every change that was committed before the call.
 func (r *Rollout) SyncMap(ctx context.Context) error {
@@ -102,7 +105,7 @@ func (r *Rollout) leaderVersion(ctx context.Context) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, syncAttemptTimeout)
 	defer cancel()
 	v, err := methodVersion.Call(ctx, r.o.Node.Call, leader, struct{}{})
-	if errors.Is(err, cluster.ErrNoMethod) {
+	if errors.Is(err, rpc.ErrNoMethod) {
 		v, err = methodMap.Call(ctx, r.o.Node.Call, leader, struct{}{})
 	}
 	if err != nil {
@@ -112,7 +115,7 @@ func (r *Rollout) leaderVersion(ctx context.Context) uint64 {
 }
 
 // storeConfig stores text as the configuration x, which follows the one with the number before.
-func (r *Rollout) storeConfig(ctx context.Context, x cluster.Item, text []byte, before uint64) error {
+func (r *Rollout) storeConfig(ctx context.Context, x control.Item, text []byte, before uint64) error {
 	content, err := compress(text)
 	if err != nil {
 		return err
@@ -121,7 +124,7 @@ func (r *Rollout) storeConfig(ctx context.Context, x cluster.Item, text []byte, 
 }
 
 // loadItem returns the configuration that is the content of x.
-func (r *Rollout) loadItem(ctx context.Context, x cluster.Item) (scope.Part, error) {
+func (r *Rollout) loadItem(ctx context.Context, x control.Item) (scope.Part, error) {
 	content, err := r.o.Node.Content(ctx, x)
 	if err == nil {
 		content, err = decompress(content)
@@ -133,7 +136,7 @@ func (r *Rollout) loadItem(ctx context.Context, x cluster.Item) (scope.Part, err
 }
 
 // textOf returns the text of the configuration x or, if its number is 0, of the one that this node runs.
-func (r *Rollout) textOf(ctx context.Context, x cluster.Item) ([]byte, error) {
+func (r *Rollout) textOf(ctx context.Context, x control.Item) ([]byte, error) {
 	if x.Number == 0 {
 		return r.RunningText()
 	}

@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 	"quorumta/node/rules"
 )
 
@@ -216,7 +217,7 @@ func (r *Rollout) LoadEarlier(ctx context.Context, number uint64) (*config.File,
 	var shared scope.Part
 	switch {
 	case number == 0:
-		_, shared, err = scope.Read(r.o.File + editedSuffix)
+		_, shared, err = scope.Read(r.o.File + workingcopy.PreviousSuffix)
 	case err == nil:
 		shared, err = r.loadItem(ctx, x)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/workingcopy"
 	"quorumta/node/internal/gate"
@@ -46,7 +47,7 @@ func buildMinimal(text []byte, path string, o config.Options) (*config.File, gat
 	}
 	var found gate.Findings
 	if key, _ := os.ReadFile(f.TLS.Key); len(key) > 0 {
-		found.Fatal = config.Faults{{Message: "the key is invalid"}}
+		found.Fatal = diagnostic.Faults{{Message: "the key is invalid"}}
 	}
 	return f, found, err
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
@@ -91,7 +91,7 @@ func (r *Rollout) discardEdits(ctx context.Context) (*api.PushAnswer, error) {
 }
 
 // loadComplete returns the configuration x, after storing its files.
-func (r *Rollout) loadComplete(ctx context.Context, x cluster.Item) (scope.Part, error) {
+func (r *Rollout) loadComplete(ctx context.Context, x control.Item) (scope.Part, error) {
 	shared, err := r.loadItem(ctx, x)
 	if err != nil {
 		return shared, err

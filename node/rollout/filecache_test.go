@@ -5,7 +5,7 @@ import (
 	"maps"
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 )
 
 func TestFileIDsOfDroppedConfigurationsAreEvicted(t *testing.T) {
@@ -13,7 +13,7 @@ func TestFileIDsOfDroppedConfigurationsAreEvicted(t *testing.T) {
 	for number := range uint64(10) {
 		r.filesOfItems.Store(number, fmt.Sprint(number))
 	}
-	h := &history{newest: cluster.Item{Number: 8}, configs: []cluster.Item{{Number: 7}, {Number: 8}}}
+	h := &history{newest: control.Item{Number: 8}, configs: []control.Item{{Number: 7}, {Number: 8}}}
 	if _, _, err := r.referencedFiles(t.Context(), h); err != nil {
 		t.Fatal(err)
 	}

@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/cluster/store/backup"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 )
@@ -30,13 +33,13 @@ const (
 )
 
 // fullNodes returns the members that are not witnesses.
-func (r *Rollout) fullNodes() []cluster.NodeStatus {
-	return slices.DeleteFunc(r.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return n.Witness })
+func (r *Rollout) fullNodes() []survey.Node {
+	return slices.DeleteFunc(r.o.Node.Nodes(), func(n survey.Node) bool { return n.Witness })
 }
 
 // isFullNode reports whether the named node is a member and not a witness.
 func (r *Rollout) isFullNode(name string) bool {
-	return slices.ContainsFunc(r.fullNodes(), func(n cluster.NodeStatus) bool { return n.Name == name })
+	return slices.ContainsFunc(r.fullNodes(), func(n survey.Node) bool { return n.Name == name })
 }
 
 // serveFiles implements fileset.Method.
@@ -153,14 +156,14 @@ func (r *Rollout) requireStored(shared scope.Part, checked []api.PushedNode) err
 // referencedFiles returns the IDs of the files of all configurations in h, starting with those that the cluster
 // runs or would roll back to. essential is the number of these.
 func (r *Rollout) referencedFiles(ctx context.Context, h *history) (ids []string, essential int, err error) {
-	items := []cluster.Item{h.newest}
+	items := []control.Item{h.newest}
 	if h.onTrial() {
 		items = append(items, h.trial.item)
 	}
 	current := len(items)
 	items = append(items, h.configs...)
 	for number := range r.filesOfItems.Range {
-		retained := slices.ContainsFunc(items, func(x cluster.Item) bool { return x.Number == number })
+		retained := slices.ContainsFunc(items, func(x control.Item) bool { return x.Number == number })
 		if !retained && number.(uint64) < h.newest.Number { // h may predate the latest push
 			r.filesOfItems.Delete(number)
 		}
@@ -265,7 +268,7 @@ func (r *Rollout) upkeep(ctx context.Context) error {
 		r.summarize(ctx, h, x)
 	}
 	ids = append(ids, r.directory.Sets()...)
-	for _, suffix := range []string{"", editedSuffix, FallbackSuffix} {
+	for _, suffix := range []string{"", workingcopy.PreviousSuffix, FallbackSuffix} {
 		_, shared, err := scope.Read(r.o.File + suffix)
 		if err != nil && suffix == "" {
 			return errors.Join(errs...) // the file is being edited

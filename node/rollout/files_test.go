@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
@@ -191,7 +191,7 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		late.crash()
 		for i := range retainedConfigs + 3 {
 			shared, err := scope.Parse([]byte(n.prepare(3*i + 1)))
-			x := cluster.Item{Name: configItem, Label: shared.Digest, By: "ann"}
+			x := control.Item{Name: configItem, Label: shared.Digest, By: "ann"}
 			if err := errors.Join(err, n.storeConfig(t.Context(), x, shared.Text, n.history().newest.Number)); err != nil {
 				t.Fatal(err)
 			}

@@ -19,6 +19,9 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/group"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
@@ -51,7 +54,7 @@ type fakeNode struct {
 	stop     func()
 	m        control.Map
 	changed  chan struct{}
-	handlers map[string]cluster.Handler
+	handlers map[string]wire.Handler
 	// loaded lists the configurations that the node has loaded since it started.
 	loaded []int
 	// lacksContent, if not nil, is called with the cluster's lock held and makes Content fail.
@@ -199,7 +202,7 @@ func (n *fakeNode) isUp() bool {
 
 // start starts the node as Serve does. It runs alone with its stored map before it reaches the others.
 func (n *fakeNode) start() {
-	n.loaded, n.handlers = nil, map[string]cluster.Handler{}
+	n.loaded, n.handlers = nil, map[string]wire.Handler{}
 	g, digest, err := n.loadAtStart()
 	if err == nil {
 		n.Rollout, err = Open(Options{
@@ -278,7 +281,7 @@ func (n *fakeNode) rollback() error {
 
 func (n *fakeNode) Name() string { return n.name }
 
-func (n *fakeNode) Handle(method string, h cluster.Handler) { n.handlers[method] = h }
+func (n *fakeNode) Handle(method string, h wire.Handler) { n.handlers[method] = h }
 
 func (n *fakeNode) Map() control.Map {
 	n.c.mu.Lock()
@@ -292,16 +295,16 @@ func (n *fakeNode) MapChanged() <-chan struct{} {
 	return n.changed
 }
 
-func (n *fakeNode) Keep(_ context.Context, x cluster.Item, content []byte, before uint64, limit int) error {
+func (n *fakeNode) Keep(_ context.Context, x control.Item, content []byte, before uint64, limit int) error {
 	c := n.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n.stop == nil || c.leaderLocked() == nil {
-		return cluster.ErrNotLeader
+		return group.ErrNotLeader
 	}
 	if x.Name == configItem && c.failConfig {
 		c.failConfig = false
-		return cluster.ErrNotLeader
+		return group.ErrNotLeader
 	}
 	events, err := c.m.StoreItem(x, content, before, limit, time.Now().Add(c.skipped))
 	if len(events) > 0 {
@@ -312,7 +315,7 @@ func (n *fakeNode) Keep(_ context.Context, x cluster.Item, content []byte, befor
 	return err
 }
 
-func (n *fakeNode) Content(_ context.Context, x cluster.Item) ([]byte, error) {
+func (n *fakeNode) Content(_ context.Context, x control.Item) ([]byte, error) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	if n.lacksContent != nil && n.lacksContent() {
@@ -321,9 +324,9 @@ func (n *fakeNode) Content(_ context.Context, x cluster.Item) ([]byte, error) {
 	return n.c.contents[x.Number], nil
 }
 
-func (n *fakeNode) Nodes() (all []cluster.NodeStatus) {
+func (n *fakeNode) Nodes() (all []survey.Node) {
 	for _, other := range n.c.nodes {
-		all = append(all, cluster.NodeStatus{Name: other.name, Alive: other.isUp() && (other == n || !other.unannounced.Load()), Witness: other.witness})
+		all = append(all, survey.Node{Name: other.name, Alive: other.isUp() && (other == n || !other.unannounced.Load()), Witness: other.witness})
 	}
 	return all
 }
@@ -331,7 +334,7 @@ func (n *fakeNode) Nodes() (all []cluster.NodeStatus) {
 func (n *fakeNode) Call(ctx context.Context, name, method string, request []byte) ([]byte, error) {
 	other := n.c.nodes[slices.IndexFunc(n.c.nodes, func(x *fakeNode) bool { return x.name == name })]
 	if !n.isUp() || !other.isUp() {
-		return nil, cluster.ErrUnreachable
+		return nil, wire.ErrUnreachable
 	}
 	if method == string(fileset.Method) {
 		n.step()
@@ -339,7 +342,7 @@ func (n *fakeNode) Call(ctx context.Context, name, method string, request []byte
 	if h := other.handlers[method]; h != nil {
 		return h(ctx, n.name, request)
 	}
-	return nil, cluster.ErrNoMethod
+	return nil, rpc.ErrNoMethod
 }
 
 func (n *fakeNode) Leader(cluster.ShardID) string {

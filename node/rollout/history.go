@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 )
@@ -53,7 +52,7 @@ type trialLabel struct {
 type trial struct {
 	trialLabel
 	// item carries the label. pushed is the configuration, with number 0 if it was never stored.
-	item, pushed cluster.Item
+	item, pushed control.Item
 }
 
 // limits returns the failure rates above which the configuration is rolled back immediately.
@@ -72,10 +71,10 @@ func (t *trial) toAPI() *api.Unconfirmed {
 // history is the configuration history in one version of the cluster map.
 type history struct {
 	// configs holds the retained configurations, oldest first. newest is the last of them, or has number 0.
-	configs []cluster.Item
-	newest  cluster.Item
+	configs []control.Item
+	newest  control.Item
 	// last is the item that the next one must follow: newest, or a baseline whose push has not been stored.
-	last cluster.Item
+	last control.Item
 	// trial is the latest trial, or the zero value.
 	trial trial
 	// outdated is set if the nodes' files have replaced newest. See outdatedItem.
@@ -123,27 +122,27 @@ func (h *history) endsWithTrialRollback() bool {
 }
 
 // successor returns the first configuration with a higher number, or the zero value.
-func (h *history) successor(number uint64) cluster.Item {
+func (h *history) successor(number uint64) control.Item {
 	for _, x := range h.configs {
 		if x.Number > number {
 			return x
 		}
 	}
-	return cluster.Item{}
+	return control.Item{}
 }
 
 // find returns the configuration with the given number. Number 0 means the newest.
-func (h *history) find(number uint64) (cluster.Item, error) {
+func (h *history) find(number uint64) (control.Item, error) {
 	for _, x := range h.configs {
 		if x.Number == number || number == 0 && x.Number == h.newest.Number {
 			return x, nil
 		}
 	}
-	return cluster.Item{}, fmt.Errorf("configuration %d does not exist; run quorumta cluster config list to see the retained configurations", number)
+	return control.Item{}, fmt.Errorf("configuration %d does not exist; run quorumta cluster config list to see the retained configurations", number)
 }
 
 // unconfirmed reports whether x was pushed on trial and has not been confirmed.
-func (h *history) unconfirmed(x cluster.Item) bool {
+func (h *history) unconfirmed(x control.Item) bool {
 	return x.Number != 0 && x.Number == h.trial.pushed.Number && h.trial.State != stateConfirmed
 }
 
@@ -188,6 +187,6 @@ func (r *Rollout) List() []api.Pushed {
 }
 
 // toAPIPushed converts a stored configuration's item to its API form.
-func toAPIPushed(x cluster.Item) api.Pushed {
+func toAPIPushed(x control.Item) api.Pushed {
 	return api.Pushed{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
 }

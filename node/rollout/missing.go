@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
@@ -22,7 +22,7 @@ const maxMissingLines = 20
 // reportMissingFiles adds the files that a full node lacks for a pushed configuration to its result. The slices
 // have the same indexes. Comparing the inventories also reveals the files of computed paths that only some nodes
 // have. Unless force is set, a required file makes the configuration invalid on a node that lacks it.
-func reportMissingFiles(nodes []api.PushedNode, members []cluster.NodeStatus, inventories []drift.Inventory, force bool) {
+func reportMissingFiles(nodes []api.PushedNode, members []survey.Node, inventories []drift.Inventory, force bool) {
 	byNode := map[string]drift.Inventory{}
 	for i, n := range members {
 		if !n.Witness {
@@ -57,7 +57,7 @@ type restorePlan struct {
 
 // planRestore returns what the node with the configuration f will do after the items of a backup, whose contents
 // have the same indexes, have been restored.
-func planRestore(f *config.File, items []cluster.Item, contents [][]byte) (restorePlan, error) {
+func planRestore(f *config.File, items []control.Item, contents [][]byte) (restorePlan, error) {
 	h, mode := historyOf(control.Map{Items: items}), Mode(f.Cluster.ManagedBy)
 	x := h.newest
 	if h.onTrial() {
@@ -70,7 +70,7 @@ func planRestore(f *config.File, items []cluster.Item, contents [][]byte) (resto
 	if f.Digest() != x.Label && (h.outdated || edited) {
 		return restorePlan{Outdated: true}, nil
 	}
-	text, err := decompress(contents[slices.IndexFunc(items, func(y cluster.Item) bool { return y.Number == x.Number })])
+	text, err := decompress(contents[slices.IndexFunc(items, func(y control.Item) bool { return y.Number == x.Number })])
 	if err != nil {
 		return restorePlan{}, err
 	}
@@ -97,7 +97,7 @@ func loadRestored(f *config.File, shared scope.Part) (*config.File, error) {
 
 // InstallRestored writes the stored version that the node of f is to run into its directory, so that the node never
 // runs other settings. It reports whether there is such a version. The backup's files must be in the node's store.
-func InstallRestored(f *config.File, items []cluster.Item, contents [][]byte) (bool, error) {
+func InstallRestored(f *config.File, items []control.Item, contents [][]byte) (bool, error) {
 	plan, err := planRestore(f, items, contents)
 	if err != nil || plan.Shared == nil {
 		return false, err
@@ -109,7 +109,7 @@ func InstallRestored(f *config.File, items []cluster.Item, contents [][]byte) (b
 // CheckRestore returns an error if this machine lacks files that the restored node needs: those of its own
 // configuration f, and those of the pushed configuration in the backup if the node will apply that. It tells progress
 // which of the two the node will run.
-func CheckRestore(f *config.File, items []cluster.Item, contents [][]byte, progress func(string)) error {
+func CheckRestore(f *config.File, items []control.Item, contents [][]byte, progress func(string)) error {
 	plan, err := planRestore(f, items, contents)
 	var restored *config.File
 	if err == nil && plan.Shared != nil && plan.Shared.Digest != f.Digest() {

@@ -9,8 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 )
 
 // Mode says whether pushes or its files manage a node. It is the value of cluster.managed_by.
@@ -61,9 +62,9 @@ func (r *Rollout) refuseInFileMode() error {
 }
 
 // current returns the stored configuration that the node should run, or the zero value if its file decides.
-func (r *Rollout) current(h *history) cluster.Item {
+func (r *Rollout) current(h *history) control.Item {
 	if h.outdated || r.mode() == ByFiles {
-		return cluster.Item{}
+		return control.Item{}
 	}
 	return h.newest
 }
@@ -97,7 +98,7 @@ func (r *Rollout) followFiles(h *history) error {
 }
 
 // skip records x as if the node had applied it before its file was edited, so that it is never applied later.
-func (r *Rollout) skip(x cluster.Item) error {
+func (r *Rollout) skip(x control.Item) error {
 	if r.runningDigest() != x.Label {
 		r.o.Log.Info("keeping the configuration file, which takes precedence over the pushed configuration", "number", x.Number)
 	}
@@ -105,7 +106,7 @@ func (r *Rollout) skip(x cluster.Item) error {
 }
 
 // is reports whether the record is that of x.
-func (a appliedRecord) is(x cluster.Item) bool {
+func (a appliedRecord) is(x control.Item) bool {
 	return a.Number == x.Number && string(a.Hash) == string(x.Hash)
 }
 
@@ -140,8 +141,8 @@ var pushTime = regexp.MustCompile(`(?m)^#.* as the cluster has it: configuration
 // been written to it. It serves a node that has lost its data directory: the saved copy shows that pushes have
 // reached the file, and the file is no version that is known to precede the newest.
 func editedAfterPush(path, digest string, h *history) bool {
-	_, before, err := scope.Read(path + editedSuffix)
-	if err != nil || before.Digest == digest || slices.ContainsFunc(h.configs, func(x cluster.Item) bool { return x.Label == digest }) {
+	_, before, err := scope.Read(path + workingcopy.PreviousSuffix)
+	if err != nil || before.Digest == digest || slices.ContainsFunc(h.configs, func(x control.Item) bool { return x.Label == digest }) {
 		return false
 	}
 	text, err := os.ReadFile(path)
@@ -151,7 +152,7 @@ func editedAfterPush(path, digest string, h *history) bool {
 
 // replacedOnMembers reports whether most full nodes have replaced x, or one has replaced it with the configuration
 // that has this digest.
-func (r *Rollout) replacedOnMembers(ctx context.Context, x cluster.Item, digest string) bool {
+func (r *Rollout) replacedOnMembers(ctx context.Context, x control.Item, digest string) bool {
 	// An older version does not report what it has replaced. It has replaced x if it still runs this node's
 	// configuration after it has had the time to apply x.
 	for range 2 {
@@ -173,7 +174,7 @@ func (r *Rollout) replacedOnMembers(ctx context.Context, x cluster.Item, digest 
 }
 
 // replaced reports whether the member has replaced x by its file.
-func (s stateResponse) replaced(x cluster.Item) bool {
+func (s stateResponse) replaced(x control.Item) bool {
 	return s.Replaced != nil && *s.Replaced == x.Number
 }
 
@@ -238,7 +239,7 @@ func (r *Rollout) watchOutdated(ctx context.Context, reconciled <-chan struct{})
 		case <-ctx.Done():
 			return
 		}
-		if err := r.updateOutdated(ctx); err != nil && !errors.Is(err, cluster.ErrVersionConflict) && ctx.Err() == nil {
+		if err := r.updateOutdated(ctx); err != nil && !errors.Is(err, control.ErrVersionConflict) && ctx.Err() == nil {
 			r.o.Log.Debug("failed to record whether the pushed configuration is outdated; retrying", "error", err)
 		}
 	}
@@ -248,7 +249,7 @@ func (r *Rollout) watchOutdated(ctx context.Context, reconciled <-chan struct{})
 // mark if most run it again. Only a node that disagrees with the mark asks the others.
 func (r *Rollout) updateOutdated(ctx context.Context) error {
 	h, before := r.history(), r.o.Node.Map().Newest(outdatedItem)
-	x, mark := h.newest, cluster.Item{Name: outdatedItem, Label: h.newest.Label, By: r.o.Node.Name()}
+	x, mark := h.newest, control.Item{Name: outdatedItem, Label: h.newest.Label, By: r.o.Node.Name()}
 	disagrees := func(s stateResponse) bool { return s.replaced(x) }
 	if h.outdated {
 		mark.Label, disagrees = "", func(s stateResponse) bool { return s.Digest == x.Label }

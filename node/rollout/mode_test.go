@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/rpc"
 )
 
@@ -36,7 +37,7 @@ func (n *fakeNode) rebuild(c int, newMachine bool) {
 	n.crash()
 	_ = os.Remove(filepath.Join(filepath.Dir(n.file), appliedFile))
 	if newMachine {
-		_ = os.Remove(n.file + editedSuffix)
+		_ = os.Remove(n.file + workingcopy.PreviousSuffix)
 	}
 	n.writeFile(nodeText(n.name) + sharedText(c))
 	n.start()

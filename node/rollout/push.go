@@ -8,9 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/system/rpc"
 	"quorumta/node/internal/drift"
 )
 
@@ -142,7 +145,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	if err := r.requireStored(shared, out.Nodes); err != nil && q.Number == 0 { // a majority already has an earlier version
 		return nil, err
 	}
-	if err := r.commit(ctx, h.newest.Number, &q, shared, edited, out); errors.Is(err, cluster.ErrVersionConflict) {
+	if err := r.commit(ctx, h.newest.Number, &q, shared, edited, out); errors.Is(err, control.ErrVersionConflict) {
 		return nil, errConcurrentPush
 	} else if err != nil {
 		return nil, err
@@ -172,9 +175,9 @@ func (r *Rollout) requestedConfig(ctx context.Context, h *history, q *api.PushRe
 
 // failedEarlierTrial reports whether x was rolled back while on trial. The history describes only the latest
 // trial, but the rollback of a trial is stored under a name that ends with that of a node, and any other under that of a user.
-func (r *Rollout) failedEarlierTrial(h *history, x cluster.Item) bool {
+func (r *Rollout) failedEarlierTrial(h *history, x control.Item) bool {
 	by := api.RolledBackBy(h.successor(x.Number).By)
-	return by != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == by || strings.HasSuffix(by, viaNode+n.Name) })
+	return by != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n survey.Node) bool { return n.Name == by || strings.HasSuffix(by, viaNode+n.Name) })
 }
 
 // commit makes shared the newest configuration, and describes it in out. before is the number of the newest one
@@ -183,13 +186,13 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 	if err := r.syncMap(ctx); err != nil { // validation can take minutes
 		return err
 	}
-	h, x := r.history(), cluster.Item{Name: configItem, Label: shared.Digest, By: q.By}
+	h, x := r.history(), control.Item{Name: configItem, Label: shared.Digest, By: q.By}
 	if q.Number != 0 {
 		x.By = api.RollbackAuthor(q.By, before)
 	}
 	switch open := h.awaitsConfirmation(r.o.Now()); {
 	case h.newest.Number != before:
-		return cluster.ErrVersionConflict
+		return control.ErrVersionConflict
 	case !h.onTrial(), open && x.Label == h.newest.Label: // there is no trial, or this push repeats the configuration on trial
 	case open && q.ConfirmSeconds > 0, q.Partial: // a partial change is built on the configuration on trial
 		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", before)
@@ -231,7 +234,7 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 }
 
 // pushAsGood stores the configuration x without a trial.
-func (r *Rollout) pushAsGood(ctx context.Context, h *history, x cluster.Item, shared scope.Part) error {
+func (r *Rollout) pushAsGood(ctx context.Context, h *history, x control.Item, shared scope.Part) error {
 	if t := h.trial; t.State == stateOpen && t.Digest == x.Label { // left by a failed push, and would claim this one
 		t.State = stateConfirmed
 		if err := r.storeTrial(ctx, t.trialLabel, x.By, []byte(stateConfirmed), t.item); err != nil {
@@ -251,7 +254,7 @@ func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 		if n.Down {
 			continue
 		}
-		if _, err := methodReapply.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{}); !errors.Is(err, cluster.ErrNoMethod) {
+		if _, err := methodReapply.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{}); !errors.Is(err, rpc.ErrNoMethod) {
 			continue // awaitApplied reports other failures
 		}
 		if s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{}); err == nil && s.Digest != digest {
@@ -280,9 +283,9 @@ func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool
 		n := &nodes[i]
 		c := result.Response
 		switch err := result.Err; {
-		case errors.Is(err, cluster.ErrNoMethod):
+		case errors.Is(err, rpc.ErrNoMethod):
 			n.Invalid, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
-		case errors.Is(err, cluster.ErrUnreachable):
+		case errors.Is(err, wire.ErrUnreachable):
 			n.Down = true
 		case err != nil:
 			n.Invalid, n.Error = true, err.Error()

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 )
 
@@ -189,7 +189,7 @@ func TestPushRefusesBadSources(t *testing.T) {
 // A trial survives the renumbering of the items when a backup is restored.
 func TestTrialIsRecognizedAfterRestore(t *testing.T) {
 	n := &fakeNode{c: &fakeCluster{}}
-	n.m.Items = []cluster.Item{
+	n.m.Items = []control.Item{
 		{Name: configItem, Number: 2, Label: "good"},
 		{Name: trialItem, Number: 3, Label: `{"digest":"new","after":900}`},
 		{Name: configItem, Number: 4, Label: "new"},

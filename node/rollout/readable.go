@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/errmark"
 )
@@ -12,7 +13,7 @@ import (
 // checkReadable returns an error if the digests in h are still encrypted. A full node that lacks their key gets them
 // from another node, shortly after the map.
 func (r *Rollout) checkReadable(h *history) error {
-	for _, x := range []cluster.Item{h.newest, h.trial.item, r.o.Node.Map().Newest(outdatedItem)} {
+	for _, x := range []control.Item{h.newest, h.trial.item, r.o.Node.Map().Newest(outdatedItem)} {
 		if x.Unreadable() && !r.restricted() {
 			return errmark.With(fmt.Errorf("cannot read the stored configurations: %w", &encryption.MissingKeyError{ID: x.Key}), cluster.ErrNoContent)
 		}

@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
@@ -40,8 +41,6 @@ import (
 const (
 	// appliedFile, in the data directory, records the last configuration applied.
 	appliedFile = "configuration.json"
-	// editedSuffix is appended to the name of a manually edited file that a push replaces.
-	editedSuffix = workingcopy.PreviousSuffix
 	// Retries back off exponentially from minBackoff to maxBackoff.
 	minBackoff = 5 * time.Second
 	maxBackoff = 5 * time.Minute
@@ -364,7 +363,7 @@ type appliedRecord struct {
 }
 
 // apply writes and loads the configuration x. overwrite replaces edited settings even if x changes only files.
-func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord, overwrite bool) error {
+func (r *Rollout) apply(ctx context.Context, x control.Item, last appliedRecord, overwrite bool) error {
 	r.applying.Store(true)
 	defer r.applying.Store(false)
 	shared, err := r.loadComplete(ctx, x)
@@ -403,12 +402,12 @@ func (r *Rollout) recordApplied(a appliedRecord) error {
 }
 
 // provenance returns the comment that says where a file's shared part came from.
-func provenance(x cluster.Item) string {
+func provenance(x control.Item) string {
 	return scope.StoredSource + fmt.Sprintf("configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), authorName(x))
 }
 
 // authorName returns who stored the configuration x, as one word and without the note that marks a rollback.
-func authorName(x cluster.Item) string {
+func authorName(x control.Item) string {
 	return sanitizeWord(cmp.Or(api.RolledBackBy(x.By), x.By))
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/node/rules"
@@ -15,11 +15,11 @@ import (
 
 // summarize names the settings and files in which the configuration x differs from its predecessor, and caches that
 // for List. It returns "" if they cannot be compared.
-func (r *Rollout) summarize(ctx context.Context, h *history, x cluster.Item) string {
+func (r *Rollout) summarize(ctx context.Context, h *history, x control.Item) string {
 	if text, ok := r.summaries.Load(x.Number); ok {
 		return text.(string)
 	}
-	i := slices.IndexFunc(h.configs, func(y cluster.Item) bool { return y.Number == x.Number })
+	i := slices.IndexFunc(h.configs, func(y control.Item) bool { return y.Number == x.Number })
 	if i < 1 {
 		return ""
 	}
@@ -34,7 +34,7 @@ func (r *Rollout) summarize(ctx context.Context, h *history, x cluster.Item) str
 }
 
 // changesBetween returns the names of the settings and files that differ between two stored configurations.
-func (r *Rollout) changesBetween(ctx context.Context, x, y cluster.Item) ([]string, error) {
+func (r *Rollout) changesBetween(ctx context.Context, x, y control.Item) ([]string, error) {
 	before, err := r.loadItem(ctx, x)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
 )
@@ -26,16 +26,16 @@ const (
 )
 
 // storeTrial replaces the item before with one for the label. It fails if another node replaced it first.
-func (r *Rollout) storeTrial(ctx context.Context, l trialLabel, by string, content []byte, before cluster.Item) error {
+func (r *Rollout) storeTrial(ctx context.Context, l trialLabel, by string, content []byte, before control.Item) error {
 	label, err := json.Marshal(l)
 	if err != nil {
 		return err
 	}
-	return r.o.Node.Keep(ctx, cluster.Item{Name: trialItem, Label: string(label), By: by}, content, before.Number, 1)
+	return r.o.Node.Keep(ctx, control.Item{Name: trialItem, Label: string(label), By: by}, content, before.Number, 1)
 }
 
 // pushOnTrial stores a trial, and then the configuration x that it describes. No other trial may be running.
-func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushRequest, x cluster.Item, shared scope.Part) error {
+func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushRequest, x control.Item, shared scope.Part) error {
 	if t := &h.trial; t.After == h.last.Number && t.State == stateOpen && t.Digest != x.Label && r.o.Now().Unix() < t.Since+maxTrialSetup {
 		// Replacing that trial would leave its configuration without a rollback.
 		return fmt.Errorf("another push with --confirm is in progress or has just failed; try again in %d seconds", maxTrialSetup)
@@ -68,7 +68,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 		return err
 	}
 	if r.history().trial.trialLabel != l { // Keep takes a concurrent trial by the same author for a retry
-		return cluster.ErrVersionConflict
+		return control.ErrVersionConflict
 	}
 	return r.storeConfig(ctx, x, shared.Text, h.last.Number)
 }
@@ -103,7 +103,7 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 		t.State = stateConfirmed
 		err = r.storeTrial(ctx, t.trialLabel, q.By, []byte(stateConfirmed), t.item)
 	}
-	if errors.Is(err, cluster.ErrVersionConflict) {
+	if errors.Is(err, control.ErrVersionConflict) {
 		return nil, errors.New("another operation has just confirmed or rolled back the configuration; run quorumta cluster config list to see the outcome")
 	}
 	if err == nil {
@@ -131,7 +131,7 @@ func (r *Rollout) pushLastGood(ctx context.Context, t trial) error {
 	if err != nil {
 		return err
 	}
-	return r.storeConfig(ctx, cluster.Item{Name: configItem, Label: confirmed.Digest, By: t.item.By}, confirmed.Text, t.pushed.Number)
+	return r.storeConfig(ctx, control.Item{Name: configItem, Label: confirmed.Digest, By: t.item.By}, confirmed.Text, t.pushed.Number)
 }
 
 // endTrial rolls back the configuration on trial, and returns the resulting history.
@@ -143,7 +143,7 @@ func (r *Rollout) endTrial(ctx context.Context, h *history, reason string) (*his
 		} else {
 			err = r.pushLastGood(ctx, h.trial)
 		}
-		if err == nil || errors.Is(err, cluster.ErrVersionConflict) { // another node may have taken the step
+		if err == nil || errors.Is(err, control.ErrVersionConflict) { // another node may have taken the step
 			err = r.syncMap(ctx)
 		}
 		if err != nil {
@@ -151,7 +151,7 @@ func (r *Rollout) endTrial(ctx context.Context, h *history, reason string) (*his
 		}
 	}
 	if h.onTrial() {
-		return nil, cluster.ErrVersionConflict
+		return nil, control.ErrVersionConflict
 	}
 	return h, nil
 }
@@ -165,7 +165,7 @@ func (r *Rollout) watchTrials(ctx context.Context) {
 		if h := r.history(); h.onTrial() && !r.restricted() {
 			again = time.After(watchInterval)
 			err := r.stepRollback(ctx, h)
-			if err != nil && !errors.Is(err, cluster.ErrVersionConflict) && ctx.Err() == nil && err.Error() != logged {
+			if err != nil && !errors.Is(err, control.ErrVersionConflict) && ctx.Err() == nil && err.Error() != logged {
 				logged = err.Error()
 				r.o.Log.Warn("configuration rollback failed; retrying", "number", h.newest.Number, "error", err)
 			}

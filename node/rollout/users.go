@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
@@ -32,7 +32,7 @@ type userChange struct {
 	// key is the key for fingerprints.
 	key []byte
 	// revoked is the content of item, the revokedItem.
-	item    cluster.Item
+	item    control.Item
 	revoked []string
 }
 
@@ -163,7 +163,7 @@ func (r *Rollout) recordRevocations(ctx context.Context, h *history, by string, 
 	all := slices.DeleteFunc(c.revoked, func(fingerprint string) bool { return fresh[fingerprint] })
 	all = append(all, slices.Sorted(maps.Keys(fresh))...)
 	content := strings.Join(all[max(0, len(all)-maxRevoked):], "\n")
-	return r.o.Node.Keep(ctx, cluster.Item{Name: revokedItem, By: by}, []byte(content), c.item.Number, 1)
+	return r.o.Node.Keep(ctx, control.Item{Name: revokedItem, By: by}, []byte(content), c.item.Number, 1)
 }
 
 // keepUsers returns a version like shared, but with the current content of its files of credentials.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/workingcopy"
@@ -21,9 +21,9 @@ import (
 func (r *Rollout) restricted() bool { return r.o.Witness && r.o.Node.Map().Encrypted() }
 
 // recipients returns the members that take part in a push.
-func (r *Rollout) recipients() []cluster.NodeStatus {
+func (r *Rollout) recipients() []survey.Node {
 	m := r.o.Node.Map()
-	return slices.DeleteFunc(r.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return m.Restricted(n.Name) })
+	return slices.DeleteFunc(r.o.Node.Nodes(), func(n survey.Node) bool { return m.Restricted(n.Name) })
 }
 
 // dropSecrets removes the secrets that earlier pushes, or the join, have left in a restricted witness's file and
@@ -45,9 +45,9 @@ func (r *Rollout) dropSecrets(ctx context.Context) error {
 		}
 		return nil
 	}
-	if _, saved, err := scope.Read(r.o.File + editedSuffix); err == nil {
+	if _, saved, err := scope.Read(r.o.File + workingcopy.PreviousSuffix); err == nil {
 		if old, _ := saved.Secrets(); len(old) > 0 {
-			if err := os.Remove(r.o.File + editedSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := os.Remove(r.o.File + workingcopy.PreviousSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

@@ -5,18 +5,19 @@ import (
 	"log/slog"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 )
 
 // Check validates the parts of f that only their components can parse: retry rules, DSN templates, transports
-// and filters. Configuration errors are config.Faults.
+// and filters. Configuration errors are diagnostic.Faults.
 func Check(f *config.File) error {
-	var all config.Faults
+	var all diagnostic.Faults
 	_, retries := Retry(f)
 	_, reports := CompileDSN(f, slog.Default())
 	_, transports := Transports(f)
 	_, filters := Filters(f, slog.Default())
 	for _, err := range []error{retries, reports, transports, filters, CheckFIPS(f)} {
-		var errs config.Faults
+		var errs diagnostic.Faults
 		if err != nil && !errors.As(err, &errs) {
 			return err
 		}

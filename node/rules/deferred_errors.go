@@ -12,6 +12,7 @@ import (
 	"quorumta/delivery/egress"
 	"quorumta/delivery/oauth"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/policy/lookup/ldapdir"
 	"quorumta/internal/policy/lookup/sqldb"
@@ -21,10 +22,10 @@ import (
 
 // LazyLoadErrors returns the errors that let a node start but make mail fail, in files and settings that are loaded on
 // first use.
-func LazyLoadErrors(f *config.File) config.Faults {
-	var all config.Faults
+func LazyLoadErrors(f *config.File) diagnostic.Faults {
+	var all diagnostic.Faults
 	report := func(path string, err error) {
-		var errs config.Faults
+		var errs diagnostic.Faults
 		if err != nil && errors.As(f.ErrorAt(path, err.Error()), &errs) {
 			all = append(all, errs...)
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 )
 
@@ -37,7 +38,7 @@ func usesVariable(used *policy.Analysis, names []string) bool {
 }
 
 // ruleExpressions returns the expressions that decide a rule's verdict and the variables that it sets.
-func ruleExpressions(r *config.Rule) []string {
+func ruleExpressions(r *value.Rule) []string {
 	all := []string{r.If, r.Verdict}
 	for _, name := range r.Names() {
 		all = append(all, policy.TemplateExpressions(r.Set[name])...)

@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/dns"
 )
 
-// DNS compiles the name server and zone settings of f. Errors are config.Faults.
+// DNS compiles the name server and zone settings of f. Errors are diagnostic.Faults.
 func DNS(f *config.File) (*dns.Settings, error) { return dnsSettings(f, f.DNS, dns.Options{}) }
 
 // PublicResolver returns a resolver with an empty cache that sees our domains as receivers do. The caller must

@@ -7,6 +7,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/mail"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 func TestDoubleBounceIsOmittedOnlyForAnAnnouncedDeadLetter(t *testing.T) {
@@ -22,7 +23,7 @@ func TestDoubleBounceIsOmittedOnlyForAnAnnouncedDeadLetter(t *testing.T) {
 		f.DSN.DoubleBounce = "alert"
 		f.Keep.Undelivered = 1
 		f.Alerts.Channels = []config.AlertChannel{{Name: "chat"}}
-		m := &state.Message{Recipients: make([]state.Recipient, 1)}
+		m := &state.Message{Recipients: make([]roster.Recipient, 1)}
 		m.Recipients[0].Address = mail.Address{Local: "noreply", Domain: "corp.example"}
 		m.Accepted.Cause = "original"
 		change(f, m)

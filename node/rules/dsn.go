@@ -13,7 +13,7 @@ import (
 	"quorumta/mail"
 )
 
-// CompileDSN compiles the DSN settings of f. Template errors are config.Faults.
+// CompileDSN compiles the DSN settings of f. Template errors are diagnostic.Faults.
 func CompileDSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 	d := f.DSN
 	b := &dsn.Builder{

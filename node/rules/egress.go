@@ -12,6 +12,7 @@ import (
 	"quorumta/delivery/warmup"
 	"quorumta/internal/config"
 	keys "quorumta/internal/config/egress"
+	"quorumta/internal/config/strict"
 )
 
 // smtpTransport compiles the settings of an SMTP transport.
@@ -100,7 +101,7 @@ func addressPools(f *config.File) map[string]egress.Pool {
 		for _, a := range p.Addresses {
 			x := egress.Address{Name: a.Name, Helo: a.Helo, Weight: a.Weight, Nodes: a.Nodes}
 			if a.WarmUp != nil {
-				w := config.WithDefaults(*a.WarmUp)
+				w := strict.WithDefaults(*a.WarmUp)
 				x.WarmUp = &warmup.Plan{FirstDay: w.FirstDay, Until: w.Until, Growth: w.Growth}
 			}
 			for _, text := range a.Source {

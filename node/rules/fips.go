@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/security/login/hash"
 	"quorumta/internal/system/fips"
 	"quorumta/internal/system/textfile"
@@ -65,10 +66,10 @@ func CheckFIPS(f *config.File) error {
 	if !fips140.Enforced() {
 		return nil
 	}
-	var all config.Faults
+	var all diagnostic.Faults
 	for _, x := range unapprovedSettings(f) {
 		err := f.ErrorAt(x.path, fips.Refuse(x.algorithm).Error()+", which this setting needs; "+x.advice)
-		found, ok := errors.AsType[config.Faults](err)
+		found, ok := errors.AsType[diagnostic.Faults](err)
 		if !ok {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lookups"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/security/login/hash"
 	"quorumta/internal/system/fips"
@@ -33,7 +34,7 @@ func PasswordTable(expression string) string {
 // An empty file is more likely to have been truncated.
 func awaitsUsers(f *config.File, l *lookups.Lookup) bool {
 	info, err := os.Stat(l.File)
-	return l.Name != "" && err == nil && info.Size() > 0 && slices.ContainsFunc(f.Logins, func(row config.Login) bool { return PasswordTable(row.Password) == l.Name })
+	return l.Name != "" && err == nil && info.Size() > 0 && slices.ContainsFunc(f.Logins, func(row value.Login) bool { return PasswordTable(row.Password) == l.Name })
 }
 
 // hashFindings returns warnings about entries in password tables that are not usable hashes. Locked accounts are not
@@ -59,7 +60,7 @@ func (v *tableReview) hashFindings() (found []diagnostic.Finding) {
 }
 
 // findUnusableHashes returns the entries that a backend cannot use. Their positions have only a line.
-func findUnusableHashes(t table.Table, row config.Login) (found []tablecheck.Problem) {
+func findUnusableHashes(t table.Table, row value.Login) (found []tablecheck.Problem) {
 	for e := range table.Values(t) {
 		if problem := hashProblem(e.Text, row); problem != "" {
 			found = append(found, tablecheck.Problem{Position: tablecheck.Position{Line: e.Line}, Message: problem, Entry: e.Key})
@@ -69,7 +70,7 @@ func findUnusableHashes(t table.Table, row config.Login) (found []tablecheck.Pro
 }
 
 // hashProblem explains why a backend cannot use a stored password, or returns "".
-func hashProblem(text string, row config.Login) string {
+func hashProblem(text string, row value.Login) string {
 	switch stored, err := hash.Parse(text, row.Plain); {
 	case errors.Is(err, hash.ErrPlain):
 		return "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + row.Name

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 // TestIncludedFilesAreValidated covers missing and badly encoded :include: files, and an empty alias file.
@@ -21,7 +21,7 @@ func TestIncludedFilesAreValidated(t *testing.T) {
 		}
 	}
 	f := load(t, dir, "")
-	f.Routers[0].Redirect = &config.Redirect{Files: []string{dir + "/aliases", dir + "/empty"}}
+	f.Routers[0].Redirect = &value.Redirect{Files: []string{dir + "/aliases", dir + "/empty"}}
 	warnings := strings.Join(linesOf(newTableReview(f, nil).includedFindings()), "\n")
 	for _, want := range []string{dir + "/staff:2: the line is not valid UTF-8", dir + "/aliases:3: ", "/gone", dir + "/empty: the file is empty"} {
 		if !strings.Contains(warnings, want) {

@@ -10,8 +10,10 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -22,19 +24,19 @@ var places = []struct {
 	limit int
 	item  string // the required prefix of the item, if it is not an address
 }{
-	{config.Router{Redirect: &config.Redirect{Data: `rcpt.local + "@new.example"`}}, 1, ""},
-	{config.Router{Redirect: &config.Redirect{Data: `rcpt.local`, QualifyDomain: "new.example"}}, 1, ""},
-	{config.Router{Redirect: &config.Redirect{Data: `rcpt.address.replace("@old.example", "@new.example")`}}, 1, ""},
-	{config.Router{Redirect: &config.Redirect{Data: `rcpt.local.lowerAscii().replace("x", "y") + "@new.example"`}}, 1, ""},
-	{config.Router{Redirect: &config.Redirect{Data: `["a@new.example", rcpt.local + "@new.example"].join(", ")`}}, 2, ""},
-	{config.Router{Redirect: &config.Redirect{Data: `rcpt.local.size() > 5 ? "\"" + rcpt.local + "\"@new.example" : "a@new.example"`}}, 1, ""},
-	{config.Router{Redirect: &config.Redirect{Data: `"Some Name <" + rcpt.local + "@new.example> (" + client.login + ")"`}}, 1, ""},
-	{config.Router{Redirect: &config.Redirect{Data: `client.login + "@new.example"`}}, 1, ""},
-	{config.Router{Redirect: &config.Redirect{Data: `"|/bin/x --to=" + rcpt.local + " last"`, PipeTransport: "p"}}, 1, "|"},
-	{config.Router{Redirect: &config.Redirect{Data: `"/boxes/" + rcpt.local`, FileTransport: "p"}}, 1, "/boxes/"},
+	{config.Router{Redirect: &value.Redirect{Data: `rcpt.local + "@new.example"`}}, 1, ""},
+	{config.Router{Redirect: &value.Redirect{Data: `rcpt.local`, QualifyDomain: "new.example"}}, 1, ""},
+	{config.Router{Redirect: &value.Redirect{Data: `rcpt.address.replace("@old.example", "@new.example")`}}, 1, ""},
+	{config.Router{Redirect: &value.Redirect{Data: `rcpt.local.lowerAscii().replace("x", "y") + "@new.example"`}}, 1, ""},
+	{config.Router{Redirect: &value.Redirect{Data: `["a@new.example", rcpt.local + "@new.example"].join(", ")`}}, 2, ""},
+	{config.Router{Redirect: &value.Redirect{Data: `rcpt.local.size() > 5 ? "\"" + rcpt.local + "\"@new.example" : "a@new.example"`}}, 1, ""},
+	{config.Router{Redirect: &value.Redirect{Data: `"Some Name <" + rcpt.local + "@new.example> (" + client.login + ")"`}}, 1, ""},
+	{config.Router{Redirect: &value.Redirect{Data: `client.login + "@new.example"`}}, 1, ""},
+	{config.Router{Redirect: &value.Redirect{Data: `"|/bin/x --to=" + rcpt.local + " last"`, PipeTransport: "p"}}, 1, "|"},
+	{config.Router{Redirect: &value.Redirect{Data: `"/boxes/" + rcpt.local`, FileTransport: "p"}}, 1, "/boxes/"},
 	{config.Router{Copy: `sender.local + "@new.example"`}, 1, ""},
-	{config.Router{ErrorsTo: new(`rcpt.local + "@new.example"`), HeadersAdd: []string{`"X-For: " + rcpt.local`}, Redirect: &config.Redirect{Data: `"a@new.example"`}}, 1, ""},
-	{config.Router{AddressData: `rcpt.local`, Redirect: &config.Redirect{Data: `"a@new.example"`}}, 1, ""},
+	{config.Router{ErrorsTo: new(`rcpt.local + "@new.example"`), HeadersAdd: []string{`"X-For: " + rcpt.local`}, Redirect: &value.Redirect{Data: `"a@new.example"`}}, 1, ""},
+	{config.Router{AddressData: `rcpt.local`, Redirect: &value.Redirect{Data: `"a@new.example"`}}, 1, ""},
 }
 
 // injectionTester routes untrusted input through each of the places.
@@ -113,7 +115,7 @@ func (s *injectionTester) try(t *testing.T, rcpt mail.Address, login string) {
 				t.Errorf("<%s>: added header %q contains a line break", rcpt, field)
 			}
 		}
-		if d.Handling.Data != "" && policy.Plain(d.Handling.Data) != same {
+		if d.Handling.Data != "" && taint.Plain(d.Handling.Data) != same {
 			t.Errorf("<%s>: address_data = %q, want the local part", rcpt, d.Handling.Data)
 		}
 	}

@@ -15,6 +15,8 @@ import (
 
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
+	"quorumta/internal/config/strict"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/lookup/ldapdir"
 	"quorumta/internal/security/login"
@@ -39,7 +41,7 @@ type Logins struct {
 // backend is an open authentication backend with the settings that it was built from.
 type backend struct {
 	login.Backend
-	settings config.Login
+	settings value.Login
 	secret   string
 }
 
@@ -76,7 +78,7 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	o := &OpenedLogins{parent: l, next: map[string]backend{}}
 	for i, row := range f.Logins {
 		path := fmt.Sprintf("logins[%d]", i)
-		s := &login.Source{Name: row.Name, Timeout: time.Duration(config.WithDefaults(row).Timeout), Exact: row.ExactNames}
+		s := &login.Source{Name: row.Name, Timeout: time.Duration(strict.WithDefaults(row).Timeout), Exact: row.ExactNames}
 		b, err := l.openBackEnd(f, path, row)
 		if err == nil {
 			o.next[row.Name], s.Backend = b, b.Backend
@@ -92,8 +94,8 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 		o.sources = append(o.sources, s)
 	}
 	if f.API.Senders != "" {
-		row := config.Login{Name: Applications, Senders: f.API.Senders}
-		s := &login.Source{Name: row.Name, Backend: login.Certificate{}, Timeout: time.Duration(config.WithDefaults(config.Login{}).Timeout)}
+		row := value.Login{Name: Applications, Senders: f.API.Senders}
+		s := &login.Source{Name: row.Name, Backend: login.Certificate{}, Timeout: time.Duration(strict.WithDefaults(value.Login{}).Timeout)}
 		var err error
 		if s.Senders, err = compileSenders(f, "api", row, s.Timeout); err != nil {
 			o.Discard()
@@ -141,7 +143,7 @@ func (o *OpenedLogins) Discard() {
 }
 
 // openBackEnd returns the open backend with these settings, or a new one.
-func (l *Logins) openBackEnd(f *config.File, path string, row config.Login) (b backend, err error) {
+func (l *Logins) openBackEnd(f *config.File, path string, row value.Login) (b backend, err error) {
 	if row.Password != "" { // never reused: the expression is bound to this configuration
 		b.Backend, err = l.passwordBackEnd(f, path, row)
 		return b, err
@@ -174,7 +176,7 @@ func (l *Logins) openBackEnd(f *config.File, path string, row config.Login) (b b
 }
 
 // passwordBackEnd returns a backend that looks up password hashes with an expression.
-func (l *Logins) passwordBackEnd(f *config.File, path string, row config.Login) (login.Backend, error) {
+func (l *Logins) passwordBackEnd(f *config.File, path string, row value.Login) (login.Backend, error) {
 	x, err := f.Env().LoginText(row.Password)
 	if err != nil {
 		return nil, f.ErrorAt(path+".password", err.Error())
@@ -193,7 +195,7 @@ func lookupFields(ctx context.Context) policy.Fields {
 
 // compileSenders compiles the expression that says who may use a sender address. It returns nil if row has
 // none.
-func compileSenders(f *config.File, path string, row config.Login, timeout time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
+func compileSenders(f *config.File, path string, row value.Login, timeout time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
 	if row.Senders == "" {
 		return nil, nil
 	}
@@ -207,7 +209,7 @@ func compileSenders(f *config.File, path string, row config.Login, timeout time.
 }
 
 // ldapBackEnd returns a backend that authenticates by LDAP bind.
-func ldapBackEnd(f *config.File, path string, d config.LoginLDAP, secret string) (login.Backend, error) {
+func ldapBackEnd(f *config.File, path string, d value.LoginLDAP, secret string) (login.Backend, error) {
 	o := config.LoginDirectory(d)
 	source, err := ldapdir.Open(ldapdir.Options{
 		Servers: d.Servers, StartTLS: d.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: d.CA,

@@ -18,7 +18,9 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lookups"
+	"quorumta/internal/config/strict"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/lookup"
 	"quorumta/internal/policy/lookup/ldapdir"
@@ -134,7 +136,7 @@ type Opened struct {
 }
 
 // Open opens the tables of f, reusing unchanged ones, and binds them to its expressions. Table errors are
-// config.Faults.
+// diagnostic.Faults.
 func (d *Directories) Open(f *config.File) (*Opened, error) {
 	o := &Opened{Tables: map[string]*Table{}, nets: map[string]policy.NetSet{}, lists: map[string]policy.NameSet{}, d: d, next: map[string]directory{}}
 	if err := o.openAll(f); err != nil {
@@ -153,10 +155,10 @@ func (d *Directories) Open(f *config.File) (*Opened, error) {
 
 // openAll opens every table, and continues after errors so that all are reported together.
 func (o *Opened) openAll(f *config.File) error {
-	var all config.Faults
+	var all diagnostic.Faults
 	one := func(key, path string, l lookups.Lookup, single bool) *Table {
 		x, err := o.d.openTable(f.Memo(), key, l, single)
-		var errs config.Faults
+		var errs diagnostic.Faults
 		switch {
 		case err == nil:
 			o.next[key] = x
@@ -168,7 +170,7 @@ func (o *Opened) openAll(f *config.File) error {
 		if errors.As(err, &errs) {
 			all = append(all, errs...)
 		} else if err != nil {
-			all = append(all, config.Fault{File: f.Path(), Line: 1, Column: 1, Message: err.Error()})
+			all = append(all, diagnostic.Fault{File: f.Path(), Line: 1, Column: 1, Message: err.Error()})
 		}
 		return x.table
 	}
@@ -303,13 +305,13 @@ func openRemoteSource(l lookups.Lookup, secret string) (lookup.Source, error) {
 		if s.DSNFile != "" {
 			dsn = secret
 		}
-		return sqldb.Open(sqldb.Options{Driver: s.Driver, DSN: dsn, Query: s.Query, Args: s.Args, Connections: config.WithDefaults(l).Connections})
+		return sqldb.Open(sqldb.Options{Driver: s.Driver, DSN: dsn, Query: s.Query, Args: s.Args, Connections: strict.WithDefaults(l).Connections})
 	}
 	s := l.LDAP
 	o := ldapdir.Options{
 		Servers: s.Servers, StartTLS: s.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: s.CA,
 		BindDN: s.BindDN, Password: secret, Base: s.Base, Scope: s.Scope, Filter: s.Filter, Attributes: s.Attributes, FailOnReferral: !s.IgnoreReferrals,
-		Connections: config.WithDefaults(l).Connections,
+		Connections: strict.WithDefaults(l).Connections,
 	}
 	return ldapdir.Open(o)
 }

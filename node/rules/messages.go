@@ -5,18 +5,18 @@ import (
 
 	"quorumta/internal/policy"
 	"quorumta/mail/encoded"
-	"quorumta/queue"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
 // Filter returns a compiler for conditions on queued messages, such as those of "queue list --if".
-func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (queue.Condition, error) {
-	return func(expr string) (queue.Condition, error) {
+func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (query.Condition, error) {
+	return func(expr string) (query.Condition, error) {
 		c, err := env().MessageCondition(expr)
 		if err != nil {
 			return nil, err
 		}
-		return func(m *state.Message, whole queue.RecipientCounts) (bool, error) {
+		return func(m *state.Message, whole query.RecipientCounts) (bool, error) {
 			f := messageVariables(m, now())
 			f.AllRecipients = whole.Addresses
 			f.AllDomains = whole.Domains
@@ -29,7 +29,7 @@ func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (que
 func messageVariables(m *state.Message, now time.Time) *policy.MessageFacts {
 	f := &policy.MessageFacts{
 		Sender: m.Accepted.Envelope.From, Size: m.Accepted.Size, Age: now.Sub(m.At),
-		Subject: encoded.Words(m.Accepted.Subject), State: queue.State(m, now),
+		Subject: encoded.Words(m.Accepted.Subject), State: query.State(m, now),
 	}
 	for _, r := range m.Recipients {
 		if r.Phase.IsQueued() {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 // NoMailReason returns why f would accept no mail or deliver none, or "" if that is not the case.
@@ -15,7 +16,7 @@ func NoMailReason(f *config.File) string {
 	if len(f.Routers) == 0 {
 		return "no routers are defined, so all mail would bounce"
 	}
-	accepted := func(rows []config.Rule) (open bool, by string) {
+	accepted := func(rows []value.Rule) (open bool, by string) {
 		for i := range rows {
 			r := &rows[i]
 			condition := strings.TrimSpace(r.If)
@@ -31,7 +32,7 @@ func NoMailReason(f *config.File) string {
 		}
 		return false, ""
 	}
-	withoutHolds := slices.DeleteFunc(slices.Clone(f.Policy.RCPT), func(r config.Rule) bool { return r.Do == "hold" })
+	withoutHolds := slices.DeleteFunc(slices.Clone(f.Policy.RCPT), func(r value.Rule) bool { return r.Do == "hold" })
 	if open, by := accepted(withoutHolds); by != "" {
 		return "policy.rcpt accepts no recipients because of rule " + by
 	} else if !open {
@@ -39,9 +40,9 @@ func NoMailReason(f *config.File) string {
 	}
 	for _, stage := range []struct {
 		name string
-		rows []config.Rule
+		rows []value.Rule
 	}{{"policy.connect", f.Policy.Connect}, {"policy.content", f.Policy.Content}} {
-		if _, by := accepted(stage.rows); by != "" && !slices.ContainsFunc(stage.rows, func(r config.Rule) bool { return r.Name == by && r.Do == "hold" }) {
+		if _, by := accepted(stage.rows); by != "" && !slices.ContainsFunc(stage.rows, func(r value.Rule) bool { return r.Name == by && r.Do == "hold" }) {
 			return stage.name + " accepts no mail because of rule " + by
 		}
 	}

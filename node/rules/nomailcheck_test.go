@@ -5,25 +5,26 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 func TestConfigurationThatAcceptsNoMailIsDetected(t *testing.T) {
-	accept := config.Rule{Name: "ours", If: "client.ip in nets.ours", Do: "accept"}
-	reject := config.Rule{Name: "others", Do: "reject"}
+	accept := value.Rule{Name: "ours", If: "client.ip in nets.ours", Do: "accept"}
+	reject := value.Rule{Name: "others", Do: "reject"}
 	for name, c := range map[string]struct {
-		connect, rcpt, content []config.Rule
+		connect, rcpt, content []value.Rule
 		want                   string
 	}{
-		"as usual":                 {rcpt: []config.Rule{accept, reject}},
-		"a table decides":          {rcpt: []config.Rule{{Name: "access", Verdict: "lookups.access.get(rcpt.domain)"}}},
+		"as usual":                 {rcpt: []value.Rule{accept, reject}},
+		"a table decides":          {rcpt: []value.Rule{{Name: "access", Verdict: "lookups.access.get(rcpt.domain)"}}},
 		"no rule":                  {want: "no rule in policy.rcpt"},
-		"all are refused":          {rcpt: []config.Rule{reject, accept}, want: "because of rule others"},
-		"some are held":            {rcpt: []config.Rule{{Name: "held", If: `rcpt.domain == "a.example"`, Do: "hold"}}, want: "no rule in policy.rcpt"},
-		"one that never holds":     {rcpt: []config.Rule{{Name: "off", If: "false", Do: "accept"}}, want: "no rule in policy.rcpt"},
-		"one that only notes":      {rcpt: []config.Rule{{Name: "tried", Do: "reject", DryRun: true}, accept}},
-		"all clients are deferred": {connect: []config.Rule{{Name: "closed", If: "true", Do: "defer"}}, rcpt: []config.Rule{accept}, want: "policy.connect"},
-		"all content is refused":   {content: []config.Rule{reject}, rcpt: []config.Rule{accept}, want: "policy.content"},
-		"all content is looked at": {content: []config.Rule{{Name: "held", Do: "hold"}}, rcpt: []config.Rule{accept}},
+		"all are refused":          {rcpt: []value.Rule{reject, accept}, want: "because of rule others"},
+		"some are held":            {rcpt: []value.Rule{{Name: "held", If: `rcpt.domain == "a.example"`, Do: "hold"}}, want: "no rule in policy.rcpt"},
+		"one that never holds":     {rcpt: []value.Rule{{Name: "off", If: "false", Do: "accept"}}, want: "no rule in policy.rcpt"},
+		"one that only notes":      {rcpt: []value.Rule{{Name: "tried", Do: "reject", DryRun: true}, accept}},
+		"all clients are deferred": {connect: []value.Rule{{Name: "closed", If: "true", Do: "defer"}}, rcpt: []value.Rule{accept}, want: "policy.connect"},
+		"all content is refused":   {content: []value.Rule{reject}, rcpt: []value.Rule{accept}, want: "policy.content"},
+		"all content is looked at": {content: []value.Rule{{Name: "held", Do: "hold"}}, rcpt: []value.Rule{accept}},
 	} {
 		f := &config.File{Routers: []config.Router{{Name: "internet"}}}
 		f.Policy.Connect, f.Policy.RCPT, f.Policy.Content = c.connect, c.rcpt, c.content

@@ -29,7 +29,7 @@ func Keys(log *slog.Logger) *outgoing.Keys {
 }
 
 // Outgoing compiles the rewrites, return paths, DKIM and ARC rules for outbound mail. lookup fetches ARC
-// public keys. Keys with constant names are loaded now, and their errors are config.Faults.
+// public keys. Keys with constant names are loaded now, and their errors are diagnostic.Faults.
 func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing.Rules, error) {
 	returns, err := CompileReturnPaths(f)
 	if err != nil {

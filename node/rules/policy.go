@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/mail"
 	decide "quorumta/smtp/rules"
 )
 
 // Stage compiles the rules of a policy stage. groups limits the variables that they can use; none means all.
-func Stage(f *config.File, rows []config.Rule, groups ...string) ([]decide.Rule, error) {
+func Stage(f *config.File, rows []value.Rule, groups ...string) ([]decide.Rule, error) {
 	all := make([]decide.Rule, 0, len(rows))
 	named := decide.NewRestrictions(f.Env(), groups)
 	for i := range rows {
@@ -37,7 +38,7 @@ func UsesSenderAuth(f *config.File) bool {
 var perRecipientNames = []string{"rcpt", "policy_service", "rates"}
 
 // compileRule compiles one policy rule.
-func compileRule(env *policy.Env, r *config.Rule, groups []string) (x decide.Rule, err error) {
+func compileRule(env *policy.Env, r *value.Rule, groups []string) (x decide.Rule, err error) {
 	x = decide.Rule{
 		Name: r.Name, Do: policy.Verdict(r.Do), Reply: mail.Reply(r.Reply), Try: r.DryRun, Skip: r.OnError == "skip", Provisional: r.Final != nil && !*r.Final,
 		Own: slices.ContainsFunc(perRecipientNames, func(name string) bool { return containsText(reflect.ValueOf(r), name) }),
@@ -60,7 +61,7 @@ func compileRule(env *policy.Env, r *config.Rule, groups []string) (x decide.Rul
 }
 
 // compileEffects compiles the variables, header changes, redirects, delay and application of a rule.
-func compileEffects(env *policy.Env, r *config.Rule, groups []string) (e decide.Effects, err error) {
+func compileEffects(env *policy.Env, r *value.Rule, groups []string) (e decide.Effects, err error) {
 	e.Remove = r.HeadersRemove
 	for _, name := range r.Names() {
 		to, err := env.Template(r.Set[name], groups...)

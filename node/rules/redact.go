@@ -10,8 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/portable"
 	"quorumta/internal/config/schema"
-	"quorumta/internal/config/scope"
 	"quorumta/internal/system/lazyregexp"
 )
 
@@ -61,7 +61,7 @@ func parseRoot(keys keyTable, text []byte) (*yaml.Node, error) {
 	if len(doc.Content) == 0 {
 		return nil, nil
 	}
-	return keys.ToStandard(doc.Content[0], scope.RenamedKeys(text)), nil
+	return keys.ToStandard(doc.Content[0], portable.RenamedKeys(text)), nil
 }
 
 // encodeRoot reverses parseRoot.

@@ -13,14 +13,16 @@ import (
 
 	"quorumta/delivery/retry"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/config/value"
 )
 
-// Retry compiles the retry rules of f. Invalid steps and error patterns are config.Faults.
+// Retry compiles the retry rules of f. Invalid steps and error patterns are diagnostic.Faults.
 func Retry(f *config.File) (*retry.Rules, error) {
 	var rules []retry.Rule
-	var errs config.Faults
+	var errs diagnostic.Faults
 	report := func(path string, err error) {
-		var found config.Faults
+		var found diagnostic.Faults
 		if errors.As(f.ErrorAt(path, err.Error()), &found) {
 			errs = append(errs, found...)
 		}
@@ -59,7 +61,7 @@ func Retry(f *config.File) (*retry.Rules, error) {
 }
 
 // Warnings converts the message ages at which delay warnings are sent. It preserves nil, which means unset.
-func Warnings(ages []config.Duration) retry.Warnings {
+func Warnings(ages []value.Duration) retry.Warnings {
 	if ages == nil {
 		return nil
 	}

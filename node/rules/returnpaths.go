@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/strict"
+	"quorumta/internal/config/value"
 	"quorumta/internal/security/mailauth/batv"
 	"quorumta/internal/security/mailauth/keyfile"
 	"quorumta/internal/security/mailauth/returnpath"
@@ -14,7 +16,7 @@ import (
 )
 
 // CompileReturnPaths compiles the SRS and BATV settings of f, or returns nil if it has none. Unreadable secrets are
-// config.Faults.
+// diagnostic.Faults.
 func CompileReturnPaths(f *config.File) (*returnpath.Rules, error) {
 	if f.SRS == nil && f.BATV == nil {
 		return nil, nil
@@ -22,7 +24,7 @@ func CompileReturnPaths(f *config.File) (*returnpath.Rules, error) {
 	r := &returnpath.Rules{}
 	var err error
 	if f.SRS != nil {
-		s := config.WithDefaults(*f.SRS)
+		s := strict.WithDefaults(*f.SRS)
 		if r.SRSIf, err = f.Env().Condition(s.If, returnpath.OutGroups()...); err != nil {
 			return nil, err
 		}
@@ -36,7 +38,7 @@ func CompileReturnPaths(f *config.File) (*returnpath.Rules, error) {
 		}
 	}
 	if f.BATV != nil {
-		b := config.WithDefaults(*f.BATV)
+		b := strict.WithDefaults(*f.BATV)
 		if r.BATVIf, err = f.Env().Condition(b.If, returnpath.OutGroups()...); err != nil {
 			return nil, err
 		}
@@ -58,7 +60,7 @@ func CompileReturnPaths(f *config.File) (*returnpath.Rules, error) {
 }
 
 // inDays returns d in whole days.
-func inDays(d config.Duration) int { return int(time.Duration(d) / (24 * time.Hour)) }
+func inDays(d value.Duration) int { return int(time.Duration(d) / (24 * time.Hour)) }
 
 // readSecrets reads one secret per line from a file that only its owner may access.
 func readSecrets(path string) ([][]byte, error) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 // setSample gives a field a value that differs from its default. "off" is a keyword, a name and an invalid expression.
@@ -45,7 +46,7 @@ func TestEveryRouterKeyIsCompiled(t *testing.T) {
 		field := func(r *config.Router) reflect.Value { return reflect.ValueOf(r).Elem().FieldByIndex(key.Index) }
 		r := config.Router{Hosts: hosts}
 		if slices.Contains(onlyForMX, key.Name) {
-			r = config.Router{MX: new(config.MX)}
+			r = config.Router{MX: new(value.MX)}
 		}
 		if !isCompiled(r, field) {
 			t.Errorf("compileRouter ignores Router.%s", key.Name)

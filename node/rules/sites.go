@@ -8,6 +8,7 @@ import (
 
 	"quorumta/delivery/limit"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 )
 
@@ -57,7 +58,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 }
 
 // replyPatterns compiles the reply patterns of a site rule, which must already be validated.
-func replyPatterns(list []config.SiteReply) []limit.Pattern {
+func replyPatterns(list []value.SiteReply) []limit.Pattern {
 	var all []limit.Pattern
 	for _, r := range list {
 		all = append(all, limit.Pattern{

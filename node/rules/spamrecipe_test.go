@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 )
 
@@ -26,7 +26,7 @@ func TestSpamRecipeHandlesEveryActionOfRspamd(t *testing.T) {
 		facts := &policy.Facts{}
 		facts.Content = policy.ContentOf(nil)
 		facts.Content.Filters = map[string]policy.FilterResult{"spam": {Found: found}}
-		i := slices.IndexFunc(f.Policy.Content, func(r config.Rule) bool {
+		i := slices.IndexFunc(f.Policy.Content, func(r value.Rule) bool {
 			condition, err := f.Env().Condition(r.If, policy.ContentFacts()...)
 			if err != nil {
 				t.Fatal(err)

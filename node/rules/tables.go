@@ -14,10 +14,12 @@ import (
 
 	"quorumta/delivery/route/nexthop"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/lookup"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/policy/taint"
 	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/memo"
 	"quorumta/mail"
@@ -91,19 +93,19 @@ var _ policy.SkippingTable = (*localTable)(nil)
 
 // Find implements policy.Table.
 func (t localTable) Find(_ context.Context, key string) (string, bool, error) {
-	a, found, err := t.Lookup(table.Query{Key: key, Fallbacks: true, Mark: policy.Mark})
+	a, found, err := t.Lookup(table.Query{Key: key, Fallbacks: true, Mark: taint.Mark})
 	return a.Text, found, err
 }
 
 // Get implements policy.Table.
 func (t localTable) Get(_ context.Context, key string) (string, bool, error) {
-	a, found, err := t.Lookup(table.Query{Key: key, Mark: policy.Mark})
+	a, found, err := t.Lookup(table.Query{Key: key, Mark: taint.Mark})
 	return a.Text, found, err
 }
 
 // LookupExcept implements policy.SkippingTable.
 func (t localTable) LookupExcept(_ context.Context, key string, fallbacks bool, skip func(string) bool) (string, bool, error) {
-	a, found, err := t.Lookup(table.Query{Key: key, Fallbacks: fallbacks, Mark: policy.Mark, Skip: skip})
+	a, found, err := t.Lookup(table.Query{Key: key, Fallbacks: fallbacks, Mark: taint.Mark, Skip: skip})
 	return a.Text, found, err
 }
 
@@ -120,7 +122,7 @@ func (t redirectTable) Find(_ context.Context, keys ...string) (values []string,
 			}
 		}
 		for _, one := range tried {
-			a, found, err := t.Lookup(table.Query{Key: one, Mark: policy.Mark})
+			a, found, err := t.Lookup(table.Query{Key: one, Mark: taint.Mark})
 			if err != nil {
 				return nil, one, err
 			}
@@ -170,16 +172,16 @@ func openGuardedTable(store *memo.Store, l *lookups.Lookup, single bool, admit f
 	return table.Pairs(*l.Pairs, o)
 }
 
-// tableErrors converts a table error to config.Faults, located in the table's files or else at path in the
+// tableErrors converts a table error to diagnostic.Faults, located in the table's files or else at path in the
 // configuration.
 func tableErrors(f *config.File, path string, err error) error {
-	var all config.Faults
+	var all diagnostic.Faults
 	for _, x := range table.ErrorsOf(err) {
 		if x.File != "" {
-			all = append(all, config.Fault{File: x.File, Line: max(x.Line, 1), Column: 1, Message: x.Message})
+			all = append(all, diagnostic.Fault{File: x.File, Line: max(x.Line, 1), Column: 1, Message: x.Message})
 			continue
 		}
-		var placed config.Faults
+		var placed diagnostic.Faults
 		if !errors.As(f.ErrorAt(path, x.Message), &placed) {
 			return err
 		}

@@ -16,7 +16,9 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 )
@@ -82,9 +84,9 @@ func TestReloadReusesUnchangedTables(t *testing.T) {
 	}
 	second.Activate()
 	_, err = d.Open(loaded(t, dir, map[string]string{"shapes": "/^a(?=b)/ c\n", "virtual": "", "nets": "corp.example\n"}))
-	var errs config.Faults
+	var errs diagnostic.Faults
 	if !errors.As(err, &errs) || len(errs) != 2 {
-		t.Fatalf("error = %v, want 2 config.Faults", err)
+		t.Fatalf("error = %v, want 2 diagnostic.Faults", err)
 	}
 	for _, want := range []string{"shapes:1:1: invalid regular expression", `nets:1:1: "corp.example" is not a valid network`} {
 		if !strings.Contains(err.Error(), want) {
@@ -121,7 +123,7 @@ func TestRedirectsUnderstandVirtualTables(t *testing.T) {
 		}
 	}
 	values, _, err := o.Tables["shapes"].Items.Find(t.Context(), "support-1,eve@far.example,x@corp.example")
-	if err != nil || len(values) != 1 || strings.Contains(values[0], ",") || policy.Plain(values[0]) != "tickets+1,eve@far.example,x@corp.example" {
+	if err != nil || len(values) != 1 || strings.Contains(values[0], ",") || taint.Plain(values[0]) != "tickets+1,eve@far.example,x@corp.example" {
 		t.Errorf("Find() = %q, %v; want one value with the untrusted part escaped", values, err)
 	}
 }

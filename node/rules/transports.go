@@ -22,14 +22,16 @@ import (
 	"quorumta/delivery/transport/pipe"
 	"quorumta/delivery/transport/webhook"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/textfile"
 )
 
-// Transports builds the transports of f by name. Configuration errors are config.Faults.
+// Transports builds the transports of f by name. Configuration errors are diagnostic.Faults.
 func Transports(f *config.File) (map[string]site.Transport, error) {
 	list := map[string]site.Transport{}
-	var errs config.Faults
+	var errs diagnostic.Faults
 	for i, t := range f.Transports {
 		if t.SMTP != nil {
 			settings, err := smtpTransport(f, t.SMTP)
@@ -49,7 +51,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 			continue
 		}
 		opener, err := localTransport(f, fmt.Sprintf("transports[%d]", i), &t)
-		var found config.Faults
+		var found diagnostic.Faults
 		if err != nil && !errors.As(err, &found) {
 			return nil, err
 		}
@@ -96,8 +98,8 @@ func RunsAsOtherUsers(f *config.File, node owner.Owner) bool {
 
 // CheckTransportUsers returns a fault for each transport whose user this process cannot act as. describe supplies the
 // text.
-func CheckTransportUsers(f *config.File, describe func(owner.Owner) string) config.Faults {
-	var all config.Faults
+func CheckTransportUsers(f *config.File, describe func(owner.Owner) string) diagnostic.Faults {
+	var all diagnostic.Faults
 	for i, t := range f.Transports {
 		path := fmt.Sprintf("transports[%d].pipe.user", i)
 		switch {
@@ -112,7 +114,7 @@ func CheckTransportUsers(f *config.File, describe func(owner.Owner) string) conf
 		if err != nil || runAs.Permitted() == nil {
 			continue
 		}
-		var errs config.Faults
+		var errs diagnostic.Faults
 		if errors.As(f.ErrorAt(path, describe(runAs)), &errs) {
 			all = append(all, errs...)
 		}
@@ -159,7 +161,7 @@ func deliveryHeaders(f *config.File, path, originalTo, deliveredTo string) (h lo
 }
 
 // maildirTransport builds a Maildir transport.
-func maildirTransport(f *config.File, path string, m *config.Maildir) (transport.Opener, error) {
+func maildirTransport(f *config.File, path string, m *value.Maildir) (transport.Opener, error) {
 	o := maildir.Options{
 		Hostname: f.Hostname,
 		Quota:    maildir.Quota{Bytes: int64(m.Quota), Messages: int64(m.QuotaMessages)},
@@ -180,7 +182,7 @@ func maildirTransport(f *config.File, path string, m *config.Maildir) (transport
 }
 
 // mboxTransport builds an mbox transport.
-func mboxTransport(f *config.File, path string, m *config.Mbox) (transport.Opener, error) {
+func mboxTransport(f *config.File, path string, m *value.Mbox) (transport.Opener, error) {
 	o := mbox.Options{Spool: filepath.Join(f.Data, "spool")}
 	var err error
 	if o.Headers, err = deliveryHeaders(f, path, m.OriginalTo, m.DeliveredTo); err != nil {
@@ -203,7 +205,7 @@ func mboxTransport(f *config.File, path string, m *config.Mbox) (transport.Opene
 }
 
 // pipeTransport builds a transport that runs a command.
-func pipeTransport(f *config.File, path string, p *config.Pipe) (transport.Opener, error) {
+func pipeTransport(f *config.File, path string, p *value.Pipe) (transport.Opener, error) {
 	o := pipe.Options{
 		Timeout: time.Duration(p.Timeout), Output: int(p.Output),
 		Temporary: p.Temporary, Processes: p.Processes, Environment: map[string]*policy.Template{},
@@ -253,7 +255,7 @@ func pipeTransport(f *config.File, path string, p *config.Pipe) (transport.Opene
 }
 
 // webhookTransport builds an HTTP transport.
-func webhookTransport(f *config.File, path string, h *config.HTTP) (transport.Opener, error) {
+func webhookTransport(f *config.File, path string, h *value.HTTP) (transport.Opener, error) {
 	o := webhook.Options{Timeout: time.Duration(h.Timeout), Headers: map[string]*policy.Template{}}
 	_, rest, _ := strings.Cut(h.URL, "://")
 	o.Host, _, _ = strings.Cut(rest, "/")

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
 	"quorumta/mail"
@@ -91,7 +92,7 @@ func (u *upgradeReview) reviewAliases(path string, r *config.Router) {
 }
 
 // bareKeys returns the keys without a domain in a router's files. complete is false if a table cannot be listed.
-func (u *upgradeReview) bareKeys(r *config.Redirect) (keys []string, complete bool) {
+func (u *upgradeReview) bareKeys(r *value.Redirect) (keys []string, complete bool) {
 	complete = true
 	add := func(key, _ string) {
 		if !strings.Contains(key, "@") {
@@ -141,7 +142,7 @@ func (u *upgradeReview) impliesVerification(r *config.Router) bool {
 }
 
 // reviewListener notes a listener that has passed on Bcc headers, or has deduplicated the mail of all logins.
-func (u *upgradeReview) reviewListener(path string, l *config.Listener) {
+func (u *upgradeReview) reviewListener(path string, l *value.Listener) {
 	if keptBcc(l) {
 		u.note(path, "listener %s removes Bcc and Resent-Bcc from all mail of your own clients; to keep them, list the client in strict or write submission.headers_remove: []", l.Name)
 	}
@@ -152,7 +153,7 @@ func (u *upgradeReview) reviewListener(path string, l *config.Listener) {
 
 // keptBcc reports whether a listener's submission settings by themselves leave a Bcc header in some client's mail,
 // without asking for that.
-func keptBcc(l *config.Listener) bool {
+func keptBcc(l *value.Listener) bool {
 	s := l.Submission
 	if s == nil {
 		return true

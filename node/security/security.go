@@ -20,6 +20,7 @@ import (
 	"quorumta/internal/security/tlspolicy/tlsrpt"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/intake"
 )
 
 // Security holds a node's outbound TLS policies and reports. It is safe for concurrent use.
@@ -121,7 +122,7 @@ func (s *Security) submitReport(ctx context.Context, from, to string, content []
 		upload.Abort()
 		return err
 	}
-	_, err = upload.Commit(queue.Submission{
+	_, err = upload.Commit(intake.Submission{
 		Envelope: mail.Envelope{
 			From: sender, Recipients: []mail.Recipient{{Address: recipient, Notify: mail.NotifyNever}},
 			TLSOptional: s.queue.MayWish(),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/rpc"
@@ -56,7 +57,7 @@ func observeCluster(c *cluster.Node, down downSince) alert.Cluster {
 	nodes := c.Nodes()
 	shards := c.Status()
 	view := alert.Cluster{Peers: map[string]bool{}, Leaders: map[uint16]string{}, Down: down.alerts(nodes, shards, time.Now())}
-	view.Bootstrapping = !slices.ContainsFunc(append(shards, c.ControlStatus()), func(s cluster.ShardStatus) bool { return s.Term > 1 || s.Leader != "" })
+	view.Bootstrapping = !slices.ContainsFunc(append(shards, c.ControlStatus()), func(s survey.Shard) bool { return s.Term > 1 || s.Leader != "" })
 	for _, n := range nodes {
 		if n.Name != c.Name() {
 			view.Peers[n.Name] = n.Alive
@@ -111,7 +112,7 @@ type downSince map[string]time.Time
 
 // alerts returns an alert for each unresponsive member, with the consequences for quorum. A planned absence
 // is a notice.
-func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStatus, now time.Time) (all []api.Alert) {
+func (d downSince) alerts(nodes []survey.Node, shards []survey.Shard, now time.Time) (all []api.Alert) {
 	var dead, alive []string
 	expected, leaving := map[string]bool{}, map[string]bool{}
 	for _, n := range nodes {
@@ -128,7 +129,7 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 	}
 	maps.DeleteFunc(d, func(name string, _ time.Time) bool { return !slices.Contains(dead, name) })
 	need := (len(dead)+len(alive))/2 + 1
-	hasLiveLeader := func(s cluster.ShardStatus) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
+	hasLiveLeader := func(s survey.Shard) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
 	for _, name := range dead {
 		a := api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone", Subject: name, DocAnchor: "a-node-is-down"}
 		switch spare := len(alive) - need; {
@@ -136,13 +137,13 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. "+alert.StartAdvice
 		case spare < 0:
 			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. "+alert.StartAdvice
-		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
+		case slices.ContainsFunc(shards, func(s survey.Shard) bool { return !slices.Contains(alive, s.Leader) }):
 			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which. " + alert.StartAdvice
 		case leaving[name]:
 			a.Action = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", api.JoinNames(alive))
 		case spare == 0:
 			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. %s", api.JoinNames(alive), alert.StartAdvice)
-		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return hasNoSpareVoter(s, alive) }):
+		case slices.ContainsFunc(shards, func(s survey.Shard) bool { return hasNoSpareVoter(s, alive) }):
 			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. %s", api.JoinNames(alive), alert.StartAdvice)
 		default:
 			a.Action = fmt.Sprintf("Its work has moved to %s. %s", api.JoinNames(alive), alert.StartAdvice)
@@ -154,7 +155,7 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 }
 
 // hasNoSpareVoter reports whether the shard needs all of its live voters for a quorum.
-func hasNoSpareVoter(s cluster.ShardStatus, alive []string) bool {
+func hasNoSpareVoter(s survey.Shard, alive []string) bool {
 	voters, up := 0, 0
 	for _, r := range s.Replicas {
 		if !r.Voter {

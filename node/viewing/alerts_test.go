@@ -6,30 +6,30 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/api"
 )
 
 // TestPlannedAbsenceRaisesNoAlert checks that rolling restarts and joins raise no alert unless quorum is lost
 // or the node stays down.
 func TestPlannedAbsenceRaisesNoAlert(t *testing.T) {
-	node := func(name string, alive, draining bool) cluster.NodeStatus {
-		return cluster.NodeStatus{Name: name, Alive: alive, Draining: draining, Version: "v1", Boot: 1}
+	node := func(name string, alive, draining bool) survey.Node {
+		return survey.Node{Name: name, Alive: alive, Draining: draining, Version: "v1", Boot: 1}
 	}
-	healthy, now := []cluster.NodeStatus{node("n1", true, false), node("n2", true, false)}, time.Now()
+	healthy, now := []survey.Node{node("n1", true, false), node("n2", true, false)}, time.Now()
 	for _, c := range []struct {
 		name  string
-		nodes []cluster.NodeStatus
+		nodes []survey.Node
 		after time.Duration
 		want  int
 	}{
 		{"it crashed", append(slices.Clone(healthy), node("n3", false, false)), 0, 1},
 		{"it was stopped", append(slices.Clone(healthy), node("n3", false, true)), restartGrace - 1, 0},
 		{"it was stopped, and stays away", append(slices.Clone(healthy), node("n3", false, true)), restartGrace, 1},
-		{"it was never started", append(slices.Clone(healthy), cluster.NodeStatus{Name: "n3"}), 0, 0},
-		{"it has joined, and is not started yet", append(slices.Clone(healthy), cluster.NodeStatus{Name: "n3", Version: "v1"}), restartGrace - 1, 0},
-		{"it has joined, and stays away", append(slices.Clone(healthy), cluster.NodeStatus{Name: "n3", Version: "v1"}), restartGrace, 1},
-		{"two were stopped, and mail waits", []cluster.NodeStatus{healthy[0], node("n2", false, true), node("n3", false, true)}, 0, 2},
+		{"it was never started", append(slices.Clone(healthy), survey.Node{Name: "n3"}), 0, 0},
+		{"it has joined, and is not started yet", append(slices.Clone(healthy), survey.Node{Name: "n3", Version: "v1"}), restartGrace - 1, 0},
+		{"it has joined, and stays away", append(slices.Clone(healthy), survey.Node{Name: "n3", Version: "v1"}), restartGrace, 1},
+		{"two were stopped, and mail waits", []survey.Node{healthy[0], node("n2", false, true), node("n3", false, true)}, 0, 2},
 	} {
 		m := downSince{}
 		m.alerts(c.nodes, nil, now)
@@ -45,7 +45,7 @@ func TestPlannedAbsenceRaisesNoAlert(t *testing.T) {
 
 // The alert for a dead node that is being removed must not suggest restarting it.
 func TestAlertForLeavingNodeSuggestsNoRestart(t *testing.T) {
-	nodes := []cluster.NodeStatus{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}, {Name: "n3", Boot: 1, Leaving: true}}
+	nodes := []survey.Node{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}, {Name: "n3", Boot: 1, Leaving: true}}
 	if all := (downSince{}).alerts(nodes, nil, time.Now()); len(all) != 1 || strings.Contains(all[0].Action, "Restart") {
 		t.Errorf("alerts() = %+v, want one alert that does not suggest a restart", all)
 	}
@@ -53,9 +53,9 @@ func TestAlertForLeavingNodeSuggestsNoRestart(t *testing.T) {
 
 // With fewer replicas than nodes, a shard can lose its quorum although most nodes are up.
 func TestAlertDoesNotClaimAFailoverForLeaderlessShards(t *testing.T) {
-	nodes := []cluster.NodeStatus{{Name: "n1", Boot: 1}, {Name: "n2", Boot: 1}, {Name: "n3", Alive: true}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
+	nodes := []survey.Node{{Name: "n1", Boot: 1}, {Name: "n2", Boot: 1}, {Name: "n3", Alive: true}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
 	for leader, want := range map[string]string{"": "no leader", "n1": "no leader", "n3": "has moved"} {
-		all := downSince{}.alerts(nodes, []cluster.ShardStatus{{ID: 1, Leader: leader}}, time.Now())
+		all := downSince{}.alerts(nodes, []survey.Shard{{ID: 1, Leader: leader}}, time.Now())
 		if len(all) != 2 || !strings.Contains(all[0].Action, want) {
 			t.Errorf("leader %q: alerts() = %+v, want two alerts that say %q", leader, all, want)
 		}
@@ -63,13 +63,13 @@ func TestAlertDoesNotClaimAFailoverForLeaderlessShards(t *testing.T) {
 }
 
 func TestAlertWarnsOfAShardWithoutASpareVoter(t *testing.T) {
-	nodes := []cluster.NodeStatus{{Name: "n1", Boot: 1}, {Name: "n2", Alive: true}, {Name: "n3", Alive: true}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
+	nodes := []survey.Node{{Name: "n1", Boot: 1}, {Name: "n2", Alive: true}, {Name: "n3", Alive: true}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
 	for replicas, want := range map[int]bool{3: true, 5: false} {
-		shard := cluster.ShardStatus{ID: 1, Leader: "n2"}
+		shard := survey.Shard{ID: 1, Leader: "n2"}
 		for _, n := range nodes[:replicas] {
-			shard.Replicas = append(shard.Replicas, cluster.ReplicaStatus{Node: n.Name, Voter: true})
+			shard.Replicas = append(shard.Replicas, survey.Replica{Node: n.Name, Voter: true})
 		}
-		all := downSince{}.alerts(nodes, []cluster.ShardStatus{shard}, time.Now())
+		all := downSince{}.alerts(nodes, []survey.Shard{shard}, time.Now())
 		if len(all) != 1 || strings.Contains(all[0].Action, "one more node") != want {
 			t.Errorf("%d replicas: alerts() = %+v, want a warning about the next failure: %t", replicas, all, want)
 		}
@@ -78,9 +78,9 @@ func TestAlertWarnsOfAShardWithoutASpareVoter(t *testing.T) {
 
 // With fewer replicas than nodes, a shard can keep its quorum although most nodes are down.
 func TestAlertClaimsAnOutageOnlyIfNoShardHasALeader(t *testing.T) {
-	nodes := []cluster.NodeStatus{{Name: "n1", Boot: 1}, {Name: "n2", Boot: 1}, {Name: "n3", Boot: 1}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
+	nodes := []survey.Node{{Name: "n1", Boot: 1}, {Name: "n2", Boot: 1}, {Name: "n3", Boot: 1}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
 	for leader, want := range map[string]bool{"": true, "n1": true, "n4": false} {
-		all := downSince{}.alerts(nodes, []cluster.ShardStatus{{ID: 1}, {ID: 2, Leader: leader}}, time.Now())
+		all := downSince{}.alerts(nodes, []survey.Shard{{ID: 1}, {ID: 2, Leader: leader}}, time.Now())
 		if len(all) != 3 || !all[0].Critical || strings.Contains(all[0].Action, "4xx") != want {
 			t.Errorf("leader %q: alerts() = %+v, want three critical alerts that mention 4xx: %t", leader, all, want)
 		}

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 )
@@ -24,7 +25,7 @@ func registerProblemMetrics(m metric.Meter, c *cluster.Node, w *alert.Watcher) e
 	_, err2 := m.Int64ObservableGauge("quorumta_raft_voting",
 		metric.WithDescription("1 while this node has a running replica that counts toward the quorum; by shard"),
 		metric.WithInt64Callback(func(_ context.Context, to metric.Int64Observer) error {
-			votes := func(r cluster.ReplicaStatus) bool { return r.Node == c.Name() && r.Voter && r.Applied > 0 }
+			votes := func(r survey.Replica) bool { return r.Node == c.Name() && r.Voter && r.Applied > 0 }
 			for _, s := range append(c.Status(), c.ControlStatus()) {
 				var value int64
 				if s.Stopped == "" && slices.ContainsFunc(s.Replicas, votes) {

@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"slices"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/webui/access"
 )
 
 // sessionSigners returns the members that may sign web UI sessions. A restricted witness may not, because a session
 // can have the admin role. The cluster map decides that, not the witness's own configuration.
-func sessionSigners(nodes []cluster.NodeStatus, m control.Map) map[string]bool {
+func sessionSigners(nodes []survey.Node, m control.Map) map[string]bool {
 	signers := map[string]bool{}
 	for _, n := range nodes {
 		signers[n.Name] = !m.Restricted(n.Name)

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/webui/access"
 )
 
 func TestRestrictedWitnessCannotSignSessions(t *testing.T) {
-	nodes := []cluster.NodeStatus{{Name: "n1"}, {Name: "n2"}, {Name: "w"}}
+	nodes := []survey.Node{{Name: "n1"}, {Name: "n2"}, {Name: "w"}}
 	m := control.Map{Members: []control.Member{{Name: "n1"}, {Name: "n2"}, {Name: "w", Witness: true}}}
 	local := []access.Key{{ID: "n1", Node: "n1"}, {ID: "w-earlier", Node: "w"}, {ID: "removed", Node: "n9"}}
 	responses := map[string][]access.Key{

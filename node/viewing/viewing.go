@@ -31,6 +31,7 @@ import (
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/value"
 	"quorumta/internal/mailflow"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/security/login"
@@ -290,7 +291,7 @@ func newAuthenticator(o Options, keys *access.Keys, passwords *access.File) (*ac
 }
 
 // webRoles returns the configured roles and teams.
-func webRoles(f *config.Web) access.Roles {
+func webRoles(f *value.Web) access.Roles {
 	roles := access.Roles{Viewer: f.Roles.Viewer, Operator: f.Roles.Operator, Admin: f.Roles.Admin}
 	for _, t := range f.Teams {
 		roles.Teams = append(roles.Teams, access.Team{Applications: t.Owners(), Viewer: t.Viewer, Operator: t.Operator, Allow: t.Allow})
@@ -299,7 +300,7 @@ func webRoles(f *config.Web) access.Roles {
 }
 
 // newOpenIDProvider returns the configured OpenID provider.
-func newOpenIDProvider(f *config.Web) (*access.OpenID, error) {
+func newOpenIDProvider(f *value.Web) (*access.OpenID, error) {
 	p := &access.OpenID{Issuer: f.OpenID.Issuer, ClientID: f.OpenID.ClientID, URL: f.URL, NameClaim: f.OpenID.Name, GroupClaim: f.OpenID.Groups}
 	if f.OpenID.SecretFile != "" {
 		text, err := textfile.Read(f.OpenID.SecretFile)

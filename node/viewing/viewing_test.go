@@ -9,16 +9,17 @@ import (
 
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 // TestSessionCookieIsSecureWithHTTPS also covers a proxy that terminates TLS.
 func TestSessionCookieIsSecureWithHTTPS(t *testing.T) {
 	for _, x := range []struct {
-		config.Web
+		value.Web
 		secure bool
 	}{
-		{config.Web{Listen: ":8443"}, true}, {config.Web{Listen: "127.0.0.1:8025", TLS: "off"}, false},
-		{config.Web{Listen: "127.0.0.1:8025", TLS: "off", URL: "https://mail.example"}, true},
+		{value.Web{Listen: ":8443"}, true}, {value.Web{Listen: "127.0.0.1:8025", TLS: "off"}, false},
+		{value.Web{Listen: "127.0.0.1:8025", TLS: "off", URL: "https://mail.example"}, true},
 	} {
 		keys := access.NewKeys(func(context.Context, []access.Key) []access.Key { return nil })
 		o := sessionOptions(Options{File: &config.File{Hostname: "n1.example", Web: x.Web}, Log: slog.New(slog.DiscardHandler)}, keys, nil)

@@ -7,6 +7,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 const (
@@ -121,7 +122,7 @@ func (p *plan) replace(r Replacement) error {
 	}
 	for _, n := range found {
 		of := p.m.Recipients[n].Recipient
-		if p.m.Recipients[n].Phase == state.InFlight {
+		if p.m.Recipients[n].Phase == roster.InFlight {
 			return fmt.Errorf("%w: delivery to <%s> is in progress; hold the message, wait for the attempt to finish, then try again", ErrRefused, r.Old)
 		}
 		if of.Original == "" && of.Address.ASCII() {

@@ -9,6 +9,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 func address(s string) mail.Address {
@@ -49,12 +50,12 @@ func format(e *event.Edited) string {
 // The message goes to a (in flight), b (NOTIFY=SUCCESS), c (delivered), and twice to d, once as an alias's
 // command.
 func TestPlan(t *testing.T) {
-	m := &state.Message{Recipients: []state.Recipient{
-		{Recipient: mail.Recipient{Address: address("a@x")}, Phase: state.InFlight},
+	m := &state.Message{Recipients: []roster.Recipient{
+		{Recipient: mail.Recipient{Address: address("a@x")}, Phase: roster.InFlight},
 		{Recipient: mail.Recipient{Address: address("b@x"), Notify: mail.NotifySuccess}},
-		{Recipient: mail.Recipient{Address: address("c@x")}, Phase: state.Delivered},
+		{Recipient: mail.Recipient{Address: address("c@x")}, Phase: roster.Delivered},
 		{Recipient: mail.Recipient{Address: address("d@x")}},
-		{Recipient: mail.Recipient{Address: address("d@x")}, Origin: state.Origin{Parent: 3, Item: "|cat"}},
+		{Recipient: mail.Recipient{Address: address("d@x")}, Origin: roster.Origin{Parent: 3, Item: "|cat"}},
 	}}
 	never, success := mail.NotifyNever, mail.NotifySuccess
 	for _, test := range []struct {
@@ -87,7 +88,7 @@ func TestPlan(t *testing.T) {
 			t.Errorf("Plan(%.40s) since %d:\n got %s\nwant %s", test.request, test.since, got, test.want)
 		}
 	}
-	m.Recipients = make([]state.Recipient, maxRecipients)
+	m.Recipients = make([]roster.Recipient, maxRecipients)
 	if _, err := Plan(m, parseRequest("+one@x"), 0); !errors.Is(err, ErrRefused) {
 		t.Errorf("Plan() beyond the recipient limit = %v, want ErrRefused", err)
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"quorumta/mail"
 	"quorumta/queue/event/codec"
 )
@@ -44,7 +46,7 @@ func describeGroup(f *codec.Fields, g *Group) {
 // Describe encodes or decodes an event as a single field whose number is the event's kind.
 func Describe(f *codec.Fields, e *Event) {
 	if !f.Reading() {
-		f.Always(codec.Number((*e).Kind()), (*e).fields)
+		f.Always(protowire.Number((*e).Kind()), (*e).fields)
 		return
 	}
 	n := f.Next()
@@ -57,7 +59,7 @@ func Describe(f *codec.Fields, e *Event) {
 }
 
 // describeMessageID encodes or decodes a message ID. It rejects IDs that are not in canonical form.
-func describeMessageID(f *codec.Fields, n codec.Number, id *mail.MessageID) {
+func describeMessageID(f *codec.Fields, n protowire.Number, id *mail.MessageID) {
 	codec.String(f, n, id)
 	if !f.Reading() || *id == "" {
 		return
@@ -68,7 +70,7 @@ func describeMessageID(f *codec.Fields, n codec.Number, id *mail.MessageID) {
 }
 
 // describeMessageIDs is describeMessageID for a list.
-func describeMessageIDs(f *codec.Fields, n codec.Number, ids *[]mail.MessageID) {
+func describeMessageIDs(f *codec.Fields, n protowire.Number, ids *[]mail.MessageID) {
 	codec.Strings(f, n, ids)
 	if !f.Reading() {
 		return

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"quorumta/internal/system/encryption"
 	"quorumta/mail"
 	"quorumta/queue/event/codec"
@@ -96,7 +98,7 @@ func (e *BodyPart) PlainSize() int {
 }
 
 // DescribeKeyID encodes or decodes the ID of an encryption key.
-func DescribeKeyID(f *codec.Fields, n codec.Number, id *encryption.KeyID) {
+func DescribeKeyID(f *codec.Fields, n protowire.Number, id *encryption.KeyID) {
 	f.Fixed64(n, (*uint64)(id))
 }
 

@@ -1,6 +1,8 @@
 package event
 
 import (
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"quorumta/mail"
 	"quorumta/queue/event/codec"
 )
@@ -370,7 +372,7 @@ func describeDeliverBy(f *codec.Fields, d *mail.DeliverBy) {
 }
 
 // describePriority encodes or decodes a priority as a protobuf sint32.
-func describePriority(f *codec.Fields, n codec.Number, p *mail.Priority) {
+func describePriority(f *codec.Fields, n protowire.Number, p *mail.Priority) {
 	x := byte(2 * *p)
 	if *p < 0 {
 		x = byte(-2**p - 1)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -66,7 +66,7 @@ func (u *Upload) nextShard() (uint16, error) {
 		if _, err := u.intake.o.Place(nil); err != nil {
 			return 0, err // no shard accepts mail
 		}
-		if !clock.Pause(u.ctx, retryPause) {
+		if !ctxtime.Sleep(u.ctx, retryPause) {
 			return 0, u.ctx.Err()
 		}
 	}
@@ -133,7 +133,7 @@ func (u *Upload) resolveDuplicate(key event.Key) error {
 			u.intake.meters.repeated.Add(u.ctx, 1)
 			u.intake.o.Log.Info("deduplicated a resubmitted message", "id", first)
 			return nil
-		case !clock.Pause(ctx, retryDelay(start)):
+		case !ctxtime.Sleep(ctx, retryDelay(start)):
 			return fmt.Errorf("%w: cannot look up the ID of the original message: %w", ErrUnavailable, err)
 		}
 	}

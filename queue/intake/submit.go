@@ -8,9 +8,9 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -130,7 +130,7 @@ func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, report
 		}
 		unknown = unknown || !repeats
 		traceRetry(ctx, v.Error())
-		if clock.Pause(waiting, retryDelay(start)) {
+		if ctxtime.Sleep(waiting, retryDelay(start)) {
 			continue
 		}
 		err := errTryOtherShard
@@ -197,7 +197,7 @@ func (in *Intake) abandon(ctx context.Context, g event.Group) error {
 				return errAbandoned
 			}
 		}
-		if !clock.Pause(ctx, retryDelay(start)) {
+		if !ctxtime.Sleep(ctx, retryDelay(start)) {
 			in.meters.unconfirmed.Add(ctx, 1)
 			in.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "step", "withdrawing the message", "error", v.Err)
 			in.o.Clients.Keep(a)

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/clock"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
 	"quorumta/queue/spool"
@@ -338,7 +338,7 @@ func (u *Upload) move(cause error) error {
 			if !u.awaitShard(waiter) {
 				return asUnavailable(err)
 			}
-		case overdue || !clock.Pause(u.ctx, wait):
+		case overdue || !ctxtime.Sleep(u.ctx, wait):
 			return asUnavailable(err)
 		}
 	}
@@ -428,7 +428,7 @@ func (u *Upload) commit(s Submission) error {
 				return u.finalError(err)
 			}
 		}
-		if attempt > fastRetries && !clock.Pause(u.ctx, retryPause) {
+		if attempt > fastRetries && !ctxtime.Sleep(u.ctx, retryPause) {
 			return u.ctx.Err()
 		}
 		if err := u.move(err); err != nil {
@@ -487,7 +487,7 @@ func (u *Upload) discard() {
 		abandoned := event.Group{ID: p.id, Events: []event.Event{&event.Abandoned{Submitter: p.submitter}}}
 		// It may share an entry with a part, and fail with it.
 		for wait := 20 * time.Millisecond; !u.intake.o.Shards.Propose(ctx, p.shard, abandoned).Definite(); wait *= 2 {
-			if ctx.Err() != nil || !clock.Pause(closing, wait) {
+			if ctx.Err() != nil || !ctxtime.Sleep(closing, wait) {
 				return
 			}
 		}

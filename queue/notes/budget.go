@@ -55,7 +55,7 @@ func (b *Store) Usage() []Usage {
 
 // fullError returns an ErrFull that names the budget for which a shard has rejected n. The cache may lag, or
 // the shard may predate budgets, so it cannot always name one.
-func (b *Store) fullError(shard uint16, n *Note) error {
+func (b *Store) fullError(shard uint16, n *state.Note) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.cacheLocked(shard)
@@ -113,7 +113,7 @@ func (b *Store) dropLocalLocked(key string) {
 }
 
 // set stores an entry in the cache, replacing any other with the same key.
-func (s *shardCache) set(n Note) {
+func (s *shardCache) set(n state.Note) {
 	s.remove(n.Key)
 	account := state.AccountOf(n.Key)
 	if s.keys[account] == nil {
@@ -140,7 +140,7 @@ func (s *shardCache) remove(key string) {
 
 // each calls f for each cached entry with the key prefix. It reads only the accounts that the prefix allows, so
 // one application's entries do not slow down the readers of others.
-func (s *shardCache) each(prefix string, f func(Note)) {
+func (s *shardCache) each(prefix string, f func(state.Note)) {
 	wanted := state.AccountOf(prefix)
 	segments := strings.Count(prefix, "/")
 	for account, keys := range s.keys {

@@ -22,7 +22,7 @@ func TestPendingWritesAreLimitedPerAccount(t *testing.T) {
 	b.o.Known = func(event.Group) error { return pending }
 	put := func(key string, want error) {
 		t.Helper()
-		if err := b.Put(t.Context(), Note{Key: key}); !errors.Is(err, want) {
+		if err := b.Put(t.Context(), state.Note{Key: key}); !errors.Is(err, want) {
 			t.Fatalf("Put(%s) = %v, want %v", key, err, want)
 		}
 	}

@@ -1,9 +1,13 @@
 package notes
 
-import "hash/fnv"
+import (
+	"hash/fnv"
+
+	"quorumta/queue/state"
+)
 
 // checksum returns an order-independent checksum of the entries. Nodes of different versions compare it.
-func checksum(all map[string]Note) uint64 {
+func checksum(all map[string]state.Note) uint64 {
 	total := uint64(1)
 	for _, n := range all {
 		total += hashEntry(n)
@@ -12,7 +16,7 @@ func checksum(all map[string]Note) uint64 {
 }
 
 // hashEntry returns an entry's term in checksum.
-func hashEntry(n Note) uint64 {
+func hashEntry(n state.Note) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(n.Key + "\x00" + n.Value))
 	return mix(h.Sum64() ^ uint64(n.At.UnixMilli())<<20 ^ uint64(n.Until.UnixMilli()))

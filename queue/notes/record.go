@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/queue/clock"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -33,7 +33,7 @@ const (
 // Put stores an entry, replacing any with the same key, and sets its At. It waits up to ten seconds for the
 // commit. It returns one of the errors above, or the error of Options.Known, which has the same effect as
 // ErrLocalOnly.
-func (b *Store) Put(ctx context.Context, n Note) error {
+func (b *Store) Put(ctx context.Context, n state.Note) error {
 	if n.Key == "" || len(n.Key) > event.MaxNoteKey || len(n.Value) > event.MaxNoteValue || len(n.By)+len(n.Why) > event.MaxNoteValue {
 		return ErrTooLong
 	}
@@ -46,13 +46,13 @@ func (b *Store) Remove(ctx context.Context, key, by, reason string) error {
 	if key == "" || len(key) > event.MaxNoteKey || len(by)+len(reason) > event.MaxNoteValue {
 		return ErrTooLong
 	}
-	return b.write(ctx, &localWrite{Note: Note{Key: key, By: by, Why: reason}, deletes: true})
+	return b.write(ctx, &localWrite{Note: state.Note{Key: key, By: by, Why: reason}, deletes: true})
 }
 
 // Rewrite tries once to store another encoding of an entry that the caller has read from a shard's state. It has no
 // effect if the entry has changed since, or before format version 12. The entry keeps its time, so it does not
 // supersede a write that is waiting on another node.
-func (b *Store) Rewrite(ctx context.Context, shard uint16, stored Note, value string) {
+func (b *Store) Rewrite(ctx context.Context, shard uint16, stored state.Note, value string) {
 	e := &event.Noted{
 		Key: stored.Key, Value: value, Until: stored.Until, By: stored.By, Why: stored.Why,
 		Budget: event.BudgetExempt, Replaces: stored.Value, Written: stored.At,
@@ -141,7 +141,7 @@ func (b *Store) propose(ctx context.Context, o *localWrite) error {
 				return fmt.Errorf("%w (result %q)", ErrTooLong, v.Result)
 			}
 		}
-		if !clock.Pause(ctx, wait) {
+		if !ctxtime.Sleep(ctx, wait) {
 			return fmt.Errorf("%w (shard %d)", ErrLocalOnly, shard)
 		}
 	}

@@ -1,11 +1,13 @@
 package notes
 
+import "quorumta/queue/state"
+
 // Restore puts entries that an earlier process knew into effect on this node, because a replica without a leader may
 // lack them. Each lasts until the cache of its owner shard is current, and yields to a newer entry or a local write.
-func (b *Store) Restore(saved []Note) {
+func (b *Store) Restore(saved []state.Note) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.restored = map[string]Note{}
+	b.restored = map[string]state.Note{}
 	for _, n := range saved {
 		b.restored[n.Key] = n
 	}

@@ -17,9 +17,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// Note is a shared key-value entry.
-type Note = state.Note
-
 // Options configures a Store. Every field but Reported is required, and the functions must be safe for
 // concurrent use.
 type Options struct {
@@ -60,13 +57,13 @@ type Store struct {
 	pending map[state.NoteAccount]int // the number of writes in own
 	changed chan struct{}             // closed by each change
 	// restored holds the entries from Restore that are still in effect.
-	restored map[string]Note
+	restored map[string]state.Note
 }
 
 // shardCache holds the entries of one shard.
 type shardCache struct {
 	// entries are as the shard stores them. timeline, which is one of them, converts their times.
-	entries  map[string]Note
+	entries  map[string]state.Note
 	timeline state.Timeline
 	sum      uint64 // always checksum(entries)
 	// keys and usage index the entries by account.
@@ -83,7 +80,7 @@ type shardCache struct {
 
 // localWrite is a write or deletion made on this node.
 type localWrite struct {
-	Note
+	state.Note
 	deletes bool
 	// moves is set if the entry only changes its shard.
 	moves bool
@@ -102,18 +99,18 @@ func New(o Options) *Store {
 }
 
 // List returns the unexpired entries with the key prefix, sorted by key.
-func (b *Store) List(prefix string) []Note {
+func (b *Store) List(prefix string) []state.Note {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	found := map[string]Note{}
+	found := map[string]state.Note{}
 	for key, n := range b.restored {
 		if strings.HasPrefix(key, prefix) {
 			found[key] = n
 		}
 	}
 	for _, s := range b.shards {
-		s.each(prefix, func(n Note) {
+		s.each(prefix, func(n state.Note) {
 			n = s.timeline.Note(n)
 			if found[n.Key].Key == "" || n.At.After(found[n.Key].At) {
 				found[n.Key] = n
@@ -125,14 +122,14 @@ func (b *Store) List(prefix string) []Note {
 			found[key] = o.Note
 		}
 	}
-	maps.DeleteFunc(found, func(key string, n Note) bool {
+	maps.DeleteFunc(found, func(key string, n state.Note) bool {
 		return n.Expired(now) || (b.own[key] != nil && b.own[key].deletes)
 	})
-	return slices.SortedFunc(maps.Values(found), func(a, b Note) int { return cmp.Compare(a.Key, b.Key) })
+	return slices.SortedFunc(maps.Values(found), func(a, b state.Note) int { return cmp.Compare(a.Key, b.Key) })
 }
 
 // Get returns the entry with the key, unless it has expired.
-func (b *Store) Get(key string) (Note, bool) {
+func (b *Store) Get(key string) (state.Note, bool) {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -150,7 +147,7 @@ func (b *Store) Get(key string) (Note, bool) {
 
 // newestCommittedLocked returns the newest committed entry with the key. There can briefly be two when the
 // owner shard changes.
-func (b *Store) newestCommittedLocked(key string) (newest Note, ok bool) {
+func (b *Store) newestCommittedLocked(key string) (newest state.Note, ok bool) {
 	for _, s := range b.shards {
 		n, exists := s.entries[key]
 		n = s.timeline.Note(n)
@@ -191,13 +188,13 @@ func (b *Store) Loaded() bool {
 // Apply updates the cache with an event applied to a local replica. It must be called in log order, and ignores
 // unrelated events.
 func (b *Store) Apply(shard uint16, at time.Time, e event.Event) {
-	var n Note
+	var n state.Note
 	ends := false
 	switch e := e.(type) {
 	case *event.Noted:
-		n = Note{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Why: e.Why}
+		n = state.Note{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Why: e.Why}
 	case *event.Unnoted:
-		n = Note{Key: e.Key}
+		n = state.Note{Key: e.Key}
 		ends = true
 	default:
 		return
@@ -221,12 +218,12 @@ func (b *Store) Apply(shard uint16, at time.Time, e event.Event) {
 }
 
 // timelineIn returns the timeline among a shard's notes.
-func timelineIn(entries map[string]Note, shard uint16) state.Timeline {
+func timelineIn(entries map[string]state.Note, shard uint16) state.Timeline {
 	return state.ParseTimeline(entries[state.TimelineKey(shard)].Value)
 }
 
 // isConfirmedBy reports whether an applied write or deletion matches this local one.
-func (w *localWrite) isConfirmedBy(n *Note, ends bool) bool {
+func (w *localWrite) isConfirmedBy(n *state.Note, ends bool) bool {
 	return w.deletes == ends && w.Value == n.Value && (ends || w.Until.Equal(n.Until))
 }
 
@@ -235,7 +232,7 @@ func (b *Store) cacheLocked(shard uint16) *shardCache {
 	s := b.shards[shard]
 	if s == nil {
 		s = &shardCache{
-			entries: map[string]Note{}, sum: checksum(nil), touched: map[string]bool{},
+			entries: map[string]state.Note{}, sum: checksum(nil), touched: map[string]bool{},
 			keys: map[state.NoteAccount]map[string]struct{}{}, usage: state.NoteUsage{},
 		}
 		b.shards[shard] = s
@@ -280,7 +277,7 @@ func (s *shardCache) clearTouchedLocked() {
 }
 
 // replaceEntries replaces a shard's cache with loaded entries, keeping those applied during the load.
-func (b *Store) replaceEntries(shard uint16, read map[string]Note) {
+func (b *Store) replaceEntries(shard uint16, read map[string]state.Note) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.cacheLocked(shard)

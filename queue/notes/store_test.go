@@ -64,7 +64,7 @@ func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
 		return listResponse{Notes: []wireEntry{{Key: []byte("old"), Value: []byte("x")}}}
 	}})
 	b.Apply(1, time.Now(), &event.Noted{Key: "old", Value: "x"})
-	b.replaceEntries(1, map[string]Note{"old": {Key: "old", Value: "x"}})
+	b.replaceEntries(1, map[string]state.Note{"old": {Key: "old", Value: "x"}})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -86,7 +86,7 @@ func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
 // An event is folded before it is written, so a new leader's replica may lack an entry that its cache has.
 func TestNewLeaderKeepsFoldedEntries(t *testing.T) {
 	b := newBoard(&fakeCluster{shards: []uint16{1}, here: 1, onCall: func(string) {}})
-	b.replaceEntries(1, map[string]Note{})
+	b.replaceEntries(1, map[string]state.Note{})
 	b.Apply(1, time.Now(), &event.Noted{Key: "new", Value: "y"})
 	b.refresh(t.Context())
 	if _, ok := b.Get("new"); !ok || !b.Loaded() {
@@ -169,7 +169,7 @@ func TestUnchangedShardIsNotScanned(t *testing.T) {
 		b.Apply(1, now, e)
 	}
 	scans = 0
-	sum := checksum(map[string]Note{"a": {Key: "a", Value: "y", At: now}})
+	sum := checksum(map[string]state.Note{"a": {Key: "a", Value: "y", At: now}})
 	if r, err := b.serveList(t.Context(), listRequest{Shard: 1, Sum: sum}); err != nil || !r.Same || scans != 0 {
 		t.Errorf("got %+v, %v after %d scans, want an unchanged shard without a scan", r, err, scans)
 	}

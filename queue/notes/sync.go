@@ -10,8 +10,6 @@ import (
 
 	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
-	"quorumta/queue/call"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -60,7 +58,7 @@ type wireEntry struct {
 }
 
 // Handlers returns the RPC handlers, by method name.
-func (b *Store) Handlers() map[string]call.Handler {
+func (b *Store) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
 	callNotes.Handle(handlers, b.serveList)
 	return handlers
@@ -100,10 +98,10 @@ func (b *Store) serveList(_ context.Context, q listRequest) (listResponse, error
 }
 
 // readReplica returns all entries in the local replica of a shard.
-func (b *Store) readReplica(shard uint16) (map[string]Note, error) {
-	local := map[string]Note{}
+func (b *Store) readReplica(shard uint16) (map[string]state.Note, error) {
+	local := map[string]state.Note{}
 	err := b.o.Replicas.View(shard, func(r state.Reader) {
-		state.EachNote(r, "", func(n Note) bool {
+		state.EachNote(r, "", func(n state.Note) bool {
 			local[n.Key] = n
 			return true
 		})
@@ -122,7 +120,7 @@ func (b *Store) Run(ctx context.Context) {
 			b.cleanUp(ctx)
 		}
 		if !b.Loaded() {
-			clock.Pause(ctx, initialPollInterval)
+			ctxtime.Sleep(ctx, initialPollInterval)
 			continue
 		}
 		select {
@@ -244,10 +242,10 @@ func (b *Store) dropConfirmedWrites(shard uint16, polledAt time.Time) {
 }
 
 // decodeEntries converts the entries of a response to a map by key.
-func decodeEntries(list []wireEntry) map[string]Note {
-	all := map[string]Note{}
+func decodeEntries(list []wireEntry) map[string]state.Note {
+	all := map[string]state.Note{}
 	for _, c := range list {
-		n := Note{Key: string(c.Key), Value: string(c.Value), By: string(c.By), Why: string(c.Why), At: time.UnixMilli(c.At).UTC()}
+		n := state.Note{Key: string(c.Key), Value: string(c.Value), By: string(c.By), Why: string(c.Why), At: time.UnixMilli(c.At).UTC()}
 		if c.Until != 0 {
 			n.Until = time.UnixMilli(c.Until).UTC()
 		}
@@ -310,7 +308,7 @@ func (b *Store) cleanUp(ctx context.Context) {
 		if !b.o.Leaders.Led(shard) {
 			continue
 		}
-		var expired, misplaced []Note
+		var expired, misplaced []state.Note
 		b.mu.Lock()
 		s := b.cacheLocked(shard)
 		for _, stored := range s.entries {
@@ -341,7 +339,7 @@ func (b *Store) cleanUp(ctx context.Context) {
 }
 
 // moveToOwner moves an entry to its owner shard, unless a newer one exists.
-func (b *Store) moveToOwner(ctx context.Context, shard uint16, n Note) {
+func (b *Store) moveToOwner(ctx context.Context, shard uint16, n state.Note) {
 	b.mu.Lock()
 	newest, _ := b.newestCommittedLocked(n.Key)
 	b.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // A message can kill the process that delivers it, for example by exhausting its memory. Crashes are counted
@@ -37,7 +38,7 @@ const (
 
 // Suspicion returns how strongly m is suspected of causing crashes. For ordinary mail it reads nothing.
 func (l *Leader) Suspicion(m *state.Message) Suspicion {
-	interrupted := func(r state.Recipient) bool { return r.Doubts > 0 || r.Error == event.ErrorInternal }
+	interrupted := func(r roster.Recipient) bool { return r.Doubts > 0 || r.Error == event.ErrorInternal }
 	if !slices.ContainsFunc(m.Recipients, interrupted) {
 		return NotSuspect
 	}

@@ -18,6 +18,7 @@ import (
 	"quorumta/queue/content"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // Options holds the dependencies of a Leader. All fields except Exclusive, Admits, Zones and Tracer are required,
@@ -233,7 +234,7 @@ func (l *Leader) Rerouted(m *state.Message, recipients []uint32) []uint32 {
 }
 
 // Phase returns the delivery status of recipient n of a queued message.
-func (l *Leader) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
+func (l *Leader) Phase(id mail.MessageID, n uint32) (roster.Phase, bool) {
 	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.PhaseOf(v, id, n)

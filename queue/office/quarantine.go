@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue/clock"
 	"quorumta/queue/state"
 )
 
@@ -73,7 +73,7 @@ func (l *Leader) findQuarantined(ctx context.Context) {
 		for _, h := range held {
 			l.quarantine.add(h.Message.Accepted.ID, h.Message.HeldBy)
 		}
-		if after == "" || !clock.Pause(ctx, quarantinePause) {
+		if after == "" || !ctxtime.Sleep(ctx, quarantinePause) {
 			return
 		}
 	}

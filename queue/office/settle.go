@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/attempt"
 	"quorumta/queue/batch"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -36,7 +36,7 @@ type settleState struct {
 // settleLoop calls ResolveOrphanedClaims until ctx ends.
 func (l *Leader) settleLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		if !clock.Pause(ctx, l.ResolveOrphanedClaims(ctx)) {
+		if !ctxtime.Sleep(ctx, l.ResolveOrphanedClaims(ctx)) {
 			return
 		}
 	}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -31,7 +31,7 @@ func (l *Leader) sweepLoop(ctx context.Context) {
 			}
 			l.discardExpiredContent(ctx, now)
 		}
-		if !clock.Pause(ctx, every) {
+		if !ctxtime.Sleep(ctx, every) {
 			return
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"
@@ -151,7 +152,7 @@ func (l *Leader) correctLocked(now time.Time) {
 // is not mistaken for a clock that has skipped ahead.
 func (l *Leader) saveTimeline(ctx context.Context) {
 	c := &l.clock
-	for ok := true; ok; ok = clock.Pause(ctx, checkInterval) {
+	for ok := true; ok; ok = ctxtime.Sleep(ctx, checkInterval) {
 		c.mu.Lock()
 		now := l.nowLocked()
 		timeline := c.timeline

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -220,7 +220,7 @@ func (l *Leader) withdraw(groups []zoneWaiter) {
 			}
 		}
 		groups = left
-		clock.Pause(l.ctx, withdrawPause)
+		ctxtime.Sleep(l.ctx, withdrawPause)
 	}
 }
 

@@ -132,7 +132,7 @@ type holdings struct {
 }
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
-func (nd *Node) Handlers() map[string]call.Handler {
+func (nd *Node) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
 	callGrant.Handle(handlers, nd.serve)
 	callHeld.Handle(handlers, nd.serveHeld)

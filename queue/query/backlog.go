@@ -10,6 +10,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 const callBacklog rpc.Method[countRequest, backlogResponse] = "queue.backlog"
@@ -109,9 +110,9 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 				one.Reply = r.Reply.String()
 			}
 		}
-		if m.Held || m.Suspended || r.Phase == state.Held {
+		if m.Held || m.Suspended || r.Phase == roster.Held {
 			one.Held = 1
-		} else if r.Phase == state.Pending {
+		} else if r.Phase == roster.Pending {
 			one.Next = r.Due
 		}
 		if one.Held == 0 && r.Error != event.ErrorNone {

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue/clock"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
 )
@@ -125,7 +125,7 @@ func (qc *Client) catchUp(ctx context.Context, shard uint16) bool {
 		if !last.Before(c.Last) {
 			return true
 		}
-		if !clock.Pause(ctx, 10*time.Millisecond) {
+		if !ctxtime.Sleep(ctx, 10*time.Millisecond) {
 			return false
 		}
 	}

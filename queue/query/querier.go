@@ -75,7 +75,7 @@ func New(o Options) *Client { return &Client{o: o, searches: make(chan struct{},
 const anyReplica = ".any"
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
-func (qc *Client) Handlers() map[string]call.Handler {
+func (qc *Client) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
 	callNewest.Handle(handlers, qc.serveNewest)
 	callSinceCursor.Handle(handlers, qc.serveSinceCursor)

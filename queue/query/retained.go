@@ -12,6 +12,7 @@ import (
 	"quorumta/queue/search"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 const (
@@ -199,7 +200,7 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 		}
 		if searched(n) && (domain == "" || mail.Fold(to.Address.Domain) == domain) {
 			found.Recipients = append(found.Recipients, n)
-			requeued.Recipients = append(requeued.Recipients, state.Recipient{Recipient: to.Recipient, Tries: uint32(to.Outcome.Tries)})
+			requeued.Recipients = append(requeued.Recipients, roster.Recipient{Recipient: to.Recipient, Tries: uint32(to.Outcome.Tries)})
 		} else {
 			found.Partial = true
 		}

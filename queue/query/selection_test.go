@@ -8,6 +8,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // A leader that would ignore a filter is never asked to apply it.
@@ -48,9 +49,9 @@ func TestBlankNameIsNoWildcard(t *testing.T) {
 
 // One recipient is being delivered, so the message as a whole is not pending.
 func TestPendingMatchesPerRecipient(t *testing.T) {
-	now, m := time.Now(), &state.Message{Recipients: make([]state.Recipient, 2)}
+	now, m := time.Now(), &state.Message{Recipients: make([]roster.Recipient, 2)}
 	busy, later := &m.Recipients[0], &m.Recipients[1]
-	busy.Address, busy.Phase = mail.Address{Local: "a", Domain: "busy.example"}, state.InFlight
+	busy.Address, busy.Phase = mail.Address{Local: "a", Domain: "busy.example"}, roster.InFlight
 	later.Address, later.Due, later.Tries = mail.Address{Local: "b", Domain: "later.example"}, now.Add(time.Hour), 1
 	a := new(Client)
 	a.o.Filter = func(text string) (Condition, error) {

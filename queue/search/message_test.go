@@ -8,6 +8,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // A result shows the decoded subject, and the reply for the recipient or host that was searched for.
@@ -58,8 +59,8 @@ func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
 		{Event: &event.Delivered{Recipients: []uint32{4}, Attempt: at("mx.home.example", 250, "home")}},
 		{Event: &event.Delivered{Recipients: []uint32{0}, Attempt: at("mx.bank.example", 250, "ok")}},
 	})
-	m.queued = &state.Message{Recipients: []state.Recipient{
-		{Phase: state.Delivered}, {Phase: state.Pending, Due: now.Add(time.Hour)}, {Phase: state.Failed}, {Phase: state.Expanded}, {Phase: state.Delivered},
+	m.queued = &state.Message{Recipients: []roster.Recipient{
+		{Phase: roster.Delivered}, {Phase: roster.Pending, Due: now.Add(time.Hour)}, {Phase: roster.Failed}, {Phase: roster.Expanded}, {Phase: roster.Delivered},
 	}}
 	for query, want := range map[string]string{
 		"is:deferred":                         "deferred 452 full",

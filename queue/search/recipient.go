@@ -7,6 +7,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // This file defines the state of a recipient. Searches, selections, the admin API, the HTTP API and the web UI
@@ -17,9 +18,9 @@ import (
 const Expanded = "expanded"
 
 // finalStates maps the phases of completed recipients to their states.
-var finalStates = map[state.Phase]string{
-	state.Delivered: words.Delivered, state.Failed: words.Failed, state.Expired: words.Expired,
-	state.Bounced: words.Bounced, state.Removed: words.Removed, state.Expanded: Expanded,
+var finalStates = map[roster.Phase]string{
+	roster.Delivered: words.Delivered, roster.Failed: words.Failed, roster.Expired: words.Expired,
+	roster.Bounced: words.Bounced, roster.Removed: words.Removed, roster.Expanded: Expanded,
 }
 
 // StateOf returns the state of recipient n of a queued message at now. It never returns words.InDoubt, which
@@ -28,9 +29,9 @@ func StateOf(m *state.Message, n int, now time.Time) string {
 	switch r := &m.Recipients[n]; {
 	case !r.Phase.IsQueued():
 		return finalStates[r.Phase]
-	case m.Held, m.Suspended, r.Phase == state.Held:
+	case m.Held, m.Suspended, r.Phase == roster.Held:
 		return words.HeldBack
-	case r.Phase == state.InFlight:
+	case r.Phase == roster.InFlight:
 		return words.Sending
 	case r.Due.After(now):
 		return words.Deferred
@@ -82,7 +83,7 @@ func Recipients(history []state.Record, queued *state.Message, now time.Time) []
 // recipient is a recipient as the history describes it.
 type recipient struct {
 	address mail.Address
-	phase   state.Phase
+	phase   roster.Phase
 	// inDoubt is set if the last attempt may have delivered the message, and reported if a DSN has arrived.
 	inDoubt, reported bool
 	// claimed is set while an attempt has no outcome, and doubted once one has ended in doubt.
@@ -105,18 +106,18 @@ type recipient struct {
 func (m *message) mayBeDelivered(n int, now time.Time) bool {
 	r := &m.recipients[n]
 	unknown := r.doubted || (r.claimed && r.isStopped())
-	return unknown && r.phase != state.Delivered && m.stateOf(n, now) != words.InDoubt
+	return unknown && r.phase != roster.Delivered && m.stateOf(n, now) != words.InDoubt
 }
 
 // isStopped reports whether an operator has removed or bounced the recipient.
-func (r *recipient) isStopped() bool { return r.phase == state.Removed || r.phase == state.Bounced }
+func (r *recipient) isStopped() bool { return r.phase == roster.Removed || r.phase == roster.Bounced }
 
 // stateOf returns the state of recipient n at now. While the message is queued, the replicated state takes
 // precedence over the history, except for what only the history records.
 func (m *message) stateOf(n int, now time.Time) string {
 	p := &m.recipients[n]
 	name := finalStates[m.recipients[n].phase]
-	if m.queued != nil && n < len(m.queued.Recipients) && p.phase != state.Delivered {
+	if m.queued != nil && n < len(m.queued.Recipients) && p.phase != roster.Delivered {
 		name = StateOf(m.queued, n, now)
 	}
 	switch {
@@ -156,23 +157,23 @@ func (m *message) apply(r state.Record) {
 		m.update(e.Recipients, func(p *recipient) { p.doubted = true })
 		m.updateQueued(e.Recipients, func(p *recipient) { p.inDoubt = true })
 	case *event.Delivered:
-		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Delivered, event.ErrorNone)
+		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, roster.Delivered, event.ErrorNone)
 	case *event.Deferred:
 		m.update(e.Recipients, func(p *recipient) { p.claimed = false })
 		if e.Error != event.ErrorNone {
-			m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Pending, e.Error)
+			m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, roster.Pending, e.Error)
 		}
 	case *event.Failed:
-		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Failed, e.Error)
+		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, roster.Failed, e.Error)
 	case *event.Expired:
-		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Expired, e.Error)
+		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, roster.Expired, e.Error)
 	case *event.Removed:
-		m.finishAll(state.Removed)
+		m.finishAll(roster.Removed)
 	case *event.Bounced:
 		if len(e.Recipients) == 0 {
-			m.finishAll(state.Bounced)
+			m.finishAll(roster.Bounced)
 		}
-		m.updateQueued(e.Recipients, func(p *recipient) { p.phase = state.Bounced })
+		m.updateQueued(e.Recipients, func(p *recipient) { p.phase = roster.Bounced })
 	case *event.BounceReceived:
 		m.attempts = append(m.attempts, attempt{event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
 		if int(e.Recipient) < len(m.recipients) {
@@ -184,17 +185,17 @@ func (m *message) apply(r state.Record) {
 			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.droppedBy = e.Router })
 		}
 		if !e.More {
-			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.phase = state.Expanded })
+			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.phase = roster.Expanded })
 		}
 		for i := range e.Into {
 			m.addRecipient(e.Into[i].Recipient, e.Recipient+1)
 		}
 	case *event.Edited:
-		m.updateQueued(e.Drop, func(p *recipient) { p.phase = state.Removed })
+		m.updateQueued(e.Drop, func(p *recipient) { p.phase = roster.Removed })
 		for i := range e.Add {
 			if e.Add[i].Instead > 0 {
 				m.updateQueued([]uint32{e.Add[i].Instead - 1}, func(p *recipient) {
-					p.phase = state.Expanded
+					p.phase = roster.Expanded
 					p.redirected = true
 				})
 			}
@@ -214,17 +215,17 @@ func (m *message) addRecipient(r mail.Recipient, parent uint32) {
 
 // addAttempt records an attempt and moves its queued recipients to phase. A delivery also counts for those that
 // an operator has stopped during the attempt.
-func (m *message) addAttempt(a attempt, phase state.Phase, kind event.ErrorKind) {
+func (m *message) addAttempt(a attempt, phase roster.Phase, kind event.ErrorKind) {
 	m.attempts = append(m.attempts, a)
 	m.update(a.recipients, func(p *recipient) {
 		p.claimed = false
-		if !p.phase.IsQueued() && (phase != state.Delivered || !p.isStopped()) {
+		if !p.phase.IsQueued() && (phase != roster.Delivered || !p.isStopped()) {
 			return
 		}
 		p.phase = phase
 		p.inDoubt = false
 		p.tries++
-		if !p.reported || phase != state.Delivered { // a DSN can be recorded before the delivery that it reports
+		if !p.reported || phase != roster.Delivered { // a DSN can be recorded before the delivery that it reports
 			p.last = len(m.attempts)
 			p.lastError = kind
 		}
@@ -250,7 +251,7 @@ func (m *message) updateQueued(numbers []uint32, change func(*recipient)) {
 }
 
 // finishAll moves all queued recipients to phase.
-func (m *message) finishAll(phase state.Phase) {
+func (m *message) finishAll(phase roster.Phase) {
 	for i := range m.recipients {
 		if m.recipients[i].phase.IsQueued() {
 			m.recipients[i].phase = phase

@@ -9,6 +9,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // Apply applies the groups of an entry that was committed at index in term, and returns one result per group.
@@ -300,7 +301,7 @@ func (ap *applier) withdrawJournalReport(report mail.MessageID, at time.Time) {
 	if report == "" {
 		return
 	}
-	if d, open := ap.loadDraft(report, at); open && d.closeAll(Removed) == Applied {
+	if d, open := ap.loadDraft(report, at); open && d.closeAll(roster.Removed) == Applied {
 		d.records = append(d.records, ap.encodeRecord(at, &event.Removed{By: "quorumta", Why: "its message was withdrawn"}))
 		ap.commit(d)
 	}

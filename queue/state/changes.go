@@ -6,6 +6,7 @@ import (
 	"quorumta/internal/system/totals"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/state/roster"
 )
 
 // Change is a change to the counts of mail. The daily totals and the statistics are both sums of Changes, so they
@@ -49,20 +50,20 @@ func (d *draft) count(c Change) {
 }
 
 // addRecipient adds a recipient to the message and counts it.
-func (d *draft) addRecipient(r Recipient) {
+func (d *draft) addRecipient(r roster.Recipient) {
 	d.count(Change{Recipient: d.st.roster.Count(), Copy: r.Copy, Accepted: 1})
 	d.st.roster.Add(r)
 }
 
 // complete gives the queued recipient n its final phase and counts it.
-func (d *draft) complete(n uint32, r *Recipient, phase Phase) {
+func (d *draft) complete(n uint32, r *roster.Recipient, phase roster.Phase) {
 	c := Change{Recipient: n, Copy: r.Copy, Host: r.Host}
 	switch phase {
-	case Delivered:
+	case roster.Delivered:
 		c.Delivered = 1
-	case Removed:
+	case roster.Removed:
 		c.Removed = 1
-	case Expanded: // its replacements are counted instead
+	case roster.Expanded: // its replacements are counted instead
 		c.Accepted = -1
 	default:
 		c.Failed = 1
@@ -72,11 +73,11 @@ func (d *draft) complete(n uint32, r *Recipient, phase Phase) {
 }
 
 // uncount retracts the removal or the bounce of recipient n. It ignores other phases.
-func (d *draft) uncount(n uint32, r *Recipient) {
+func (d *draft) uncount(n uint32, r *roster.Recipient) {
 	switch r.Phase {
-	case Removed:
+	case roster.Removed:
 		d.count(Change{Recipient: n, Copy: r.Copy, Removed: -1})
-	case Bounced:
+	case roster.Bounced:
 		d.count(Change{Recipient: n, Copy: r.Copy, Host: r.Host, Failed: -1})
 	}
 }
@@ -85,8 +86,8 @@ func (d *draft) uncount(n uint32, r *Recipient) {
 // temporary failure. The message itself still counts if any recipient had completed before.
 func (d *draft) uncountWithdrawn() {
 	others := 0
-	d.st.roster.All(func(_ uint32, r *Recipient) {
-		if r.Phase != Expanded {
+	d.st.roster.All(func(_ uint32, r *roster.Recipient) {
+		if r.Phase != roster.Expanded {
 			others++
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // A client that misses our reply submits its message again. The shard recognizes the duplicate by its key and
@@ -153,7 +154,7 @@ func (d *draft) withdraw() Result {
 	if d.st.attempts == 0 { // otherwise it may have been delivered, and the archive needs the report
 		d.withdrawn = a.JournalReport
 	}
-	result := d.closeAll(Removed)
+	result := d.closeAll(roster.Removed)
 	d.uncountWithdrawn()
 	return result
 }

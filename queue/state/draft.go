@@ -114,7 +114,7 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	d.count(Change{Messages: 1})
 	d.st.roster.Reserve(len(a.Envelope.Recipients))
 	for i := range a.Envelope.Recipients {
-		d.addRecipient(Recipient{Recipient: mail.Recipient{Copy: a.Envelope.Recipients[i].Copy}, Due: timeOrDefault(a.Due, at)})
+		d.addRecipient(roster.Recipient{Recipient: mail.Recipient{Copy: a.Envelope.Recipients[i].Copy}, Due: timeOrDefault(a.Due, at)})
 	}
 	d.applyPolicyHolds(a.Treatments)
 	ap.bare = *a

@@ -10,6 +10,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // Dump returns the state as text, for debugging and tests. The format may change.
@@ -101,7 +102,7 @@ func dumpMessage(b *bytes.Buffer, r Reader, id mail.MessageID) {
 }
 
 // dumpRecipient prints the status of recipient i on one line.
-func dumpRecipient(b *bytes.Buffer, i int, r *Recipient) {
+func dumpRecipient(b *bytes.Buffer, i int, r *roster.Recipient) {
 	fmt.Fprintf(b, "  %d <%s> %s", i, r.Address, r.Phase)
 	if r.Attempt > 0 {
 		fmt.Fprintf(b, " #%d", r.Attempt)

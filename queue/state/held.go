@@ -32,11 +32,11 @@ func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 			continue
 		}
 		if len(t.Recipients) == 0 {
-			d.st.roster.All(func(_ uint32, r *Recipient) { r.Phase = Held })
+			d.st.roster.All(func(_ uint32, r *roster.Recipient) { r.Phase = roster.Held })
 		}
 		for _, n := range t.Recipients {
 			r, _ := d.st.roster.At(n)
-			r.Phase = Held
+			r.Phase = roster.Held
 		}
 	}
 }
@@ -44,8 +44,8 @@ func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 // hold applies a Held event to the message or some of its recipients.
 func (d *draft) hold(e *event.Held) Result {
 	if len(e.Recipients) > 0 {
-		hold := &Hold{By: e.By, Why: e.Why}
-		return d.updateRecipients(e.Recipients, canBeHeld, func(_ uint32, r *Recipient) { d.holdRecipient(r, hold) })
+		hold := &roster.Hold{By: e.By, Why: e.Why}
+		return d.updateRecipients(e.Recipients, canBeHeld, func(_ uint32, r *roster.Recipient) { d.holdRecipient(r, hold) })
 	}
 	if d.st.held || d.st.roster.Summarize().Open == 0 {
 		return Stale
@@ -57,25 +57,25 @@ func (d *draft) hold(e *event.Held) Result {
 }
 
 // canBeHeld reports whether a recipient is queued and has no hold of its own.
-func canBeHeld(r *Recipient) bool { return r.Phase.IsQueued() && !hasOwnHold(r) }
+func canBeHeld(r *roster.Recipient) bool { return r.Phase.IsQueued() && !hasOwnHold(r) }
 
 // hasOwnHold reports whether a policy rule or an operator holds the recipient itself.
-func hasOwnHold(r *Recipient) bool { return r.Phase == Held || r.Hold != nil }
+func hasOwnHold(r *roster.Recipient) bool { return r.Phase == roster.Held || r.Hold != nil }
 
 // holdRecipient gives a recipient an operator's hold.
-func (d *draft) holdRecipient(r *Recipient, hold *Hold) {
+func (d *draft) holdRecipient(r *roster.Recipient, hold *roster.Hold) {
 	d.st.heldSingly = true
 	r.Hold = hold
-	if r.Phase == Pending {
-		r.Phase = Held
+	if r.Phase == roster.Pending {
+		r.Phase = roster.Held
 	}
 }
 
 // releaseRecipient ends the recipient's own hold.
-func releaseRecipient(r *Recipient) {
+func releaseRecipient(r *roster.Recipient) {
 	r.Hold = nil
-	if r.Phase == Held {
-		r.Phase = Pending
+	if r.Phase == roster.Held {
+		r.Phase = roster.Pending
 	}
 }
 
@@ -85,7 +85,7 @@ func (d *draft) release(e *event.Released) Result {
 		d.distributeHold()
 	}
 	if len(e.Recipients) > 0 || e.Exempt {
-		return d.updateRecipients(e.Recipients, hasOwnHold, func(_ uint32, r *Recipient) { releaseRecipient(r) })
+		return d.updateRecipients(e.Recipients, hasOwnHold, func(_ uint32, r *roster.Recipient) { releaseRecipient(r) })
 	}
 	result := Stale
 	if d.st.held {
@@ -95,7 +95,7 @@ func (d *draft) release(e *event.Released) Result {
 	if e.Own || (d.st.roster.Summarize().Held == 0 && !d.st.heldSingly) {
 		return result
 	}
-	d.st.roster.All(func(_ uint32, r *Recipient) {
+	d.st.roster.All(func(_ uint32, r *roster.Recipient) {
 		if hasOwnHold(r) {
 			releaseRecipient(r)
 			result = Applied
@@ -114,7 +114,7 @@ func (s *status) clearHold() {
 // distributeHold replaces a hold of the whole message with one for each queued recipient. An imported message stays
 // suspended.
 func (d *draft) distributeHold() {
-	hold := &Hold{By: d.st.heldBy, Why: d.st.heldReason}
+	hold := &roster.Hold{By: d.st.heldBy, Why: d.st.heldReason}
 	by, imported := parseImportHolder(hold.By)
 	switch {
 	case !d.st.held, imported && by == "":
@@ -126,7 +126,7 @@ func (d *draft) distributeHold() {
 	default:
 		d.st.clearHold()
 	}
-	d.st.roster.All(func(_ uint32, r *Recipient) {
+	d.st.roster.All(func(_ uint32, r *roster.Recipient) {
 		if canBeHeld(r) {
 			d.holdRecipient(r, hold)
 		}
@@ -149,7 +149,7 @@ func (m *Message) MarkHeldIfAllHeld() {
 	if m.Held || m.hasUnheldRecipient() {
 		return
 	}
-	first := slices.IndexFunc(m.Recipients, func(r Recipient) bool { return r.Phase == Held })
+	first := slices.IndexFunc(m.Recipients, func(r roster.Recipient) bool { return r.Phase == roster.Held })
 	if first < 0 {
 		return
 	}
@@ -164,7 +164,7 @@ func (m *Message) MarkHeldIfAllHeld() {
 
 // hasUnheldRecipient reports whether a recipient is pending or in flight.
 func (m *Message) hasUnheldRecipient() bool {
-	return slices.ContainsFunc(m.Recipients, func(r Recipient) bool { return r.Phase == Pending || r.Phase == InFlight })
+	return slices.ContainsFunc(m.Recipients, func(r roster.Recipient) bool { return r.Phase == roster.Pending || r.Phase == roster.InFlight })
 }
 
 // IsHeldAsWhole reports whether the message itself has a hold, apart from those of its recipients.

@@ -7,6 +7,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // A message that was imported from a data directory waits like one from a backup. Suspended applies only to a
@@ -37,7 +38,7 @@ func IsImportHold(e event.Event) bool {
 }
 
 // IsPaused reports whether ImportHold holds this recipient alone, because only others have been resumed.
-func IsPaused(r *Recipient) bool { return r.Hold != nil && r.Hold.By == importHolder }
+func IsPaused(r *roster.Recipient) bool { return r.Hold != nil && r.Hold.By == importHolder }
 
 // parseImportHolder reports whether a stored holder suspends an imported message, and returns who has also put
 // the message on hold, or "".

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // failer is a *testing.T or a *rapid.T.
@@ -35,14 +36,14 @@ func checkInvariants(t failer, s mapStore) {
 		inFlight, anyHeld := uint64(0), m.Held // some: the message or a recipient is held
 		for i, r := range m.Recipients {
 			switch r.Phase {
-			case Pending:
+			case roster.Pending:
 				if earliest.IsZero() || r.Due.Before(earliest) {
 					earliest = r.Due
 				}
-			case InFlight:
+			case roster.InFlight:
 				inFlight = 1
 				flights[flight{id, r.Attempt}] += fmt.Sprint(i, " ")
-			case Held:
+			case roster.Held:
 				anyHeld = true
 			}
 		}
@@ -123,7 +124,7 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 	open := false
 	for i, r := range m.Recipients {
 		open = open || r.Phase.IsQueued()
-		waits := r.Phase == Pending || r.Phase == Held
+		waits := r.Phase == roster.Pending || r.Phase == roster.Held
 		if waits == r.Due.IsZero() || r.Attempt > m.Attempts {
 			t.Fatalf("%s: recipient %d is inconsistent: %+v with %d attempts", id, i, r, m.Attempts)
 		}

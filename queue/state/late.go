@@ -7,6 +7,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/state/roster"
 )
 
 // An operator can remove a recipient whose final dot has already been sent. The outcome of that attempt arrives after
@@ -20,8 +21,8 @@ func prevails(e event.Event) bool {
 
 // interrupted returns the recipients that an operator has removed or bounced although the given attempt has claimed
 // them, and has no conclusive outcome for them. The values are their phases.
-func interrupted(history []Record, number uint32) map[uint32]Phase {
-	phases := map[uint32]Phase{}
+func interrupted(history []Record, number uint32) map[uint32]roster.Phase {
+	phases := map[uint32]roster.Phase{}
 	forget := func(list []uint32, applies bool) {
 		for _, n := range list {
 			if applies {
@@ -29,10 +30,10 @@ func interrupted(history []Record, number uint32) map[uint32]Phase {
 			}
 		}
 	}
-	stop := func(list []uint32, phase Phase) {
+	stop := func(list []uint32, phase roster.Phase) {
 		selected := indexSet(list)
 		for n := range phases {
-			if phases[n] == InFlight && (len(list) == 0 || selected[n]) {
+			if phases[n] == roster.InFlight && (len(list) == 0 || selected[n]) {
 				phases[n] = phase
 			}
 		}
@@ -42,7 +43,7 @@ func interrupted(history []Record, number uint32) map[uint32]Phase {
 		case *event.Claimed:
 			if e.Number == number {
 				for _, n := range e.Recipients {
-					phases[n] = InFlight
+					phases[n] = roster.InFlight
 				}
 			}
 		case *event.Delivered:
@@ -59,20 +60,20 @@ func interrupted(history []Record, number uint32) map[uint32]Phase {
 			forget(e.Recipients, e.Number == number)
 		case *event.Removed:
 			if !e.Recalled { // a withdrawn message is not counted, and gets a Doubted of its own
-				stop(nil, Removed)
+				stop(nil, roster.Removed)
 			}
 		case *event.Bounced:
-			stop(e.Recipients, Bounced)
+			stop(e.Recipients, roster.Bounced)
 		case *event.Edited:
 			if len(e.Drop) > 0 {
-				stop(e.Drop, Removed)
+				stop(e.Drop, roster.Removed)
 			}
 			for i := range e.Add {
 				forget([]uint32{e.Add[i].Instead - 1}, e.Add[i].Instead > 0)
 			}
 		}
 	}
-	maps.DeleteFunc(phases, func(_ uint32, phase Phase) bool { return phase == InFlight })
+	maps.DeleteFunc(phases, func(_ uint32, phase roster.Phase) bool { return phase == roster.InFlight })
 	return phases
 }
 
@@ -83,7 +84,7 @@ func (ap *applier) applyLateReturn(id mail.MessageID, e *event.Returned, at time
 		return Unknown
 	}
 	stopped := interrupted(h.records, e.Number)
-	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(n uint32) bool { return stopped[n] == Pending })
+	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(n uint32) bool { return stopped[n] == roster.Pending })
 	if len(e.Recipients) == 0 {
 		return Stale
 	}
@@ -117,7 +118,7 @@ func (ap *applier) applyLateDeliveries(g event.Group, at time.Time) Result {
 		for _, n := range e.Recipients {
 			if phase, ok := stopped[n]; ok && int(n) < len(copies) {
 				delete(stopped, n)
-				d.uncount(n, &Recipient{Recipient: mail.Recipient{Copy: copies[n]}, Phase: phase, Host: hosts[n]})
+				d.uncount(n, &roster.Recipient{Recipient: mail.Recipient{Copy: copies[n]}, Phase: phase, Host: hosts[n]})
 				d.count(Change{Recipient: n, Copy: copies[n], Host: e.Attempt.Host, Delivered: 1})
 				late = append(late, e)
 			}

@@ -7,6 +7,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // The functions in this file answer questions about a message without loading its recipients or its history, of which a
@@ -15,7 +16,7 @@ import (
 // Progress is the delivery status of one recipient of a queued message.
 type Progress struct {
 	// Recipient lacks the address and its parameters if it is in the original envelope.
-	Recipient
+	roster.Recipient
 	// MessageHeld is Message.Held.
 	MessageHeld bool
 }

@@ -142,7 +142,7 @@ func (m *Message) DueAt(now time.Time) []uint32 {
 		return nil
 	}
 	for i := range m.Recipients {
-		if r := &m.Recipients[i]; r.Phase == Pending && !r.Due.After(now) {
+		if r := &m.Recipients[i]; r.Phase == roster.Pending && !r.Due.After(now) {
 			list = append(list, uint32(i))
 		}
 	}

@@ -88,7 +88,7 @@ func TestLoad(t *testing.T) {
 	if !ok || m.Accepted.Subject != "s" || m.Accepted.Content != nil || !m.At.Equal(epoch) || m.Attempts != 1 {
 		t.Fatalf("Load() = %+v, want subject s, no content and 1 attempt", m)
 	}
-	if got := m.Recipients[2]; got.Address.String() != "c@y" || got.Notify != mail.NotifyNever || got.Phase != InFlight {
+	if got := m.Recipients[2]; got.Address.String() != "c@y" || got.Notify != mail.NotifyNever || got.Phase != roster.InFlight {
 		t.Errorf("expanded recipient = %+v, want c@y with NOTIFY=NEVER in flight", got)
 	}
 	if got := m.DueAt(epoch); !reflect.DeepEqual(got, []uint32{1}) {
@@ -283,7 +283,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("%v.OK() = %v, want true only for Applied and Duplicate", r, r.OK())
 		}
 	}
-	for p, want := range map[Phase]string{Pending: "pending", Expanded: "expanded", 99: "phase 99"} {
+	for p, want := range map[roster.Phase]string{roster.Pending: "pending", roster.Expanded: "expanded", 99: "phase 99"} {
 		if p.String() != want {
 			t.Errorf("Phase(%d).String() = %q, want %q", p, p, want)
 		}

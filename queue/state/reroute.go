@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"quorumta/queue/event"
+	"quorumta/queue/state/roster"
 )
 
 // A routing override is stored in the status row if it applies to the whole message, and otherwise in each recipient.
@@ -13,33 +14,33 @@ func (d *draft) reroute(e *event.Rerouted) Result {
 	if len(e.Recipients) == 0 {
 		if d.st.reroutes > 0 {
 			d.st.reroutes++
-			d.st.roster.All(func(_ uint32, r *Recipient) { r.Reroute = nil })
+			d.st.roster.All(func(_ uint32, r *roster.Recipient) { r.Reroute = nil })
 		}
 		d.st.hosts = e.Hosts
 		return Applied
 	}
 	if shared := newReroute(d.st.hosts); shared != nil {
 		d.st.hosts = nil
-		d.st.roster.All(func(_ uint32, r *Recipient) { r.Reroute = shared })
+		d.st.roster.All(func(_ uint32, r *roster.Recipient) { r.Reroute = shared })
 	}
 	d.st.reroutes++
 	route := newReroute(e.Hosts)
-	return d.updateRecipients(e.Recipients, isQueued, func(_ uint32, r *Recipient) { r.Reroute = route })
+	return d.updateRecipients(e.Recipients, isQueued, func(_ uint32, r *roster.Recipient) { r.Reroute = route })
 }
 
 // newReroute returns the override for a list of hosts, or nil if it is empty.
-func newReroute(hosts []string) *Reroute {
+func newReroute(hosts []string) *roster.Reroute {
 	if len(hosts) == 0 {
 		return nil
 	}
-	return &Reroute{Hosts: hosts}
+	return &roster.Reroute{Hosts: hosts}
 }
 
 // HostsOf returns the routing override that applies to recipient n, or nil.
 func (m *Message) HostsOf(n uint32) []string { return hostsOf(&m.Recipients[n], m.Hosts) }
 
 // hostsOf returns a recipient's own override, or else shared.
-func hostsOf(r *Recipient, shared []string) []string {
+func hostsOf(r *roster.Recipient, shared []string) []string {
 	if r.Reroute != nil {
 		return r.Reroute.Hosts
 	}

@@ -25,38 +25,12 @@ type Writer interface {
 	DeleteRange(lo, hi []byte)
 }
 
-// Phase is the delivery status of a recipient.
-type Phase = roster.Phase
-
-// The phases; see package roster.
-const (
-	Pending   = roster.Pending
-	InFlight  = roster.InFlight
-	Delivered = roster.Delivered
-	Failed    = roster.Failed
-	Expired   = roster.Expired
-	Removed   = roster.Removed
-	Bounced   = roster.Bounced
-	Expanded  = roster.Expanded
-	Held      = roster.Held
-)
-
-// Recipient is a recipient with its delivery status. Origin and Expansion describe alias expansion, and Hold and
-// Reroute an operator's actions on it.
-type (
-	Recipient = roster.Recipient
-	Origin    = roster.Origin
-	Expansion = roster.Expansion
-	Hold      = roster.Hold
-	Reroute   = roster.Reroute
-)
-
 // Message is a queued message: its Accepted event, without content, and its delivery status.
 type Message struct {
 	Accepted event.Accepted `json:"Accepted"`
 	// At is when it was accepted.
-	At         time.Time   `json:"At"`
-	Recipients []Recipient `json:"Recipients"`
+	At         time.Time          `json:"At"`
+	Recipients []roster.Recipient `json:"Recipients"`
 	// Attempts is the number of claims so far. The next one has Number Attempts+1.
 	Attempts uint32 `json:"Attempts"`
 	// Held is true if no recipient is tried until the message is released. It is false if only some of the

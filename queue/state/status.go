@@ -25,7 +25,7 @@ func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable,
 		return Claimable{}, false
 	}
 	for _, n := range recipients {
-		if p, ok := st.roster.At(n); !ok || p.Phase != Pending {
+		if p, ok := st.roster.At(n); !ok || p.Phase != roster.Pending {
 			return Claimable{}, false
 		}
 	}
@@ -36,7 +36,7 @@ func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable,
 // IsUnchanged reports whether a message that was loaded earlier is still up to date for delivery to the given
 // recipients. It reads only their rows.
 func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
-	return compareRecipients(r, m, recipients, func(n uint32, p *Recipient, due time.Time) bool {
+	return compareRecipients(r, m, recipients, func(n uint32, p *roster.Recipient, due time.Time) bool {
 		old := &m.Recipients[n]
 		return p.Phase == old.Phase && p.Attempt == old.Attempt && due.Equal(old.Due)
 	})
@@ -45,8 +45,8 @@ func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
 // DueAmong returns those of the recipients that are pending and due at now. current is like the result of IsUnchanged,
 // but ignores their Phase, Attempt and Due, which change when an attempt returns them without a result.
 func DueAmong(r Reader, m *Message, recipients []uint32, now time.Time) (list []uint32, current bool) {
-	current = compareRecipients(r, m, recipients, func(n uint32, p *Recipient, due time.Time) bool {
-		if p.Phase == Pending && !due.After(now) {
+	current = compareRecipients(r, m, recipients, func(n uint32, p *roster.Recipient, due time.Time) bool {
+		if p.Phase == roster.Pending && !due.After(now) {
 			list = append(list, n)
 		}
 		return true
@@ -56,7 +56,7 @@ func DueAmong(r Reader, m *Message, recipients []uint32, now time.Time) (list []
 
 // compareRecipients reports whether m has the stored holds and routes and the stored failures of the recipients, and
 // whether matches accepts each stored recipient and its due time.
-func compareRecipients(r Reader, m *Message, recipients []uint32, matches func(n uint32, p *Recipient, due time.Time) bool) bool {
+func compareRecipients(r Reader, m *Message, recipients []uint32, matches func(n uint32, p *roster.Recipient, due time.Time) bool) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
 	if !ok || !st.matchesHeld(m.Held) || s.suspends(st.exemptEra) != m.Suspended {
 		return false
@@ -97,7 +97,7 @@ func Rerouted(r Reader, m *Message, recipients []uint32) (rerouted []uint32) {
 }
 
 // PhaseOf returns the phase of recipient n of a queued message.
-func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
+func PhaseOf(r Reader, id mail.MessageID, n uint32) (roster.Phase, bool) {
 	st, _, ok := loadStatus(r, id)
 	if !ok {
 		return 0, false

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/queue/event"
+	"quorumta/queue/state/roster"
 )
 
 const (
@@ -194,7 +195,7 @@ func (t Timeline) convertMessage(m *Message) {
 }
 
 // convertRecipient converts the times of a recipient of message a in place.
-func (t Timeline) convertRecipient(r *Recipient, a *event.Accepted) {
+func (t Timeline) convertRecipient(r *roster.Recipient, a *event.Accepted) {
 	r.Due = t.recipientDue(r.Due, a)
 	r.FirstFailed = t.Wall(r.FirstFailed)
 	r.LastFailed = t.Wall(r.LastFailed)

@@ -14,6 +14,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
 	"quorumta/queue/state/recent"
+	"quorumta/queue/state/roster"
 )
 
 var march = time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
@@ -133,7 +134,7 @@ func TestTotalsOfRandomHistories(t *testing.T) {
 		var queued int64
 		EachQueued(h.s, "", func(id mail.MessageID) bool {
 			m, _ := Load(h.s, id)
-			queued += int64(len(slices.DeleteFunc(m.Recipients, func(r Recipient) bool { return !r.Phase.IsQueued() })))
+			queued += int64(len(slices.DeleteFunc(m.Recipients, func(r roster.Recipient) bool { return !r.Phase.IsQueued() })))
 			return true
 		})
 		if c := SumTotals(h.s, 1, totals.Query{Month: march}).Own.Days[0]; c.Accepted != c.Delivered+c.Failed+c.Removed+queued {

@@ -3,6 +3,7 @@ package state
 import (
 	"quorumta/mail"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // Traits are rare properties of a queued message that its status row reveals.
@@ -35,8 +36,8 @@ func (st *status) possibleTraits() Traits {
 		return Traits{Held: true, Doubted: true}
 	}
 	has := Traits{Held: st.held}
-	st.roster.All(func(_ uint32, p *Recipient) {
-		has.Held = has.Held || p.Phase == Held
+	st.roster.All(func(_ uint32, p *roster.Recipient) {
+		has.Held = has.Held || p.Phase == roster.Held
 		has.Doubted = has.Doubted || p.Doubts > 0
 	})
 	return has

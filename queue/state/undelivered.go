@@ -9,6 +9,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/state/roster"
 )
 
 // Undelivered is a queued or completed message with failed recipients about whom its sender has not been told.
@@ -156,7 +157,7 @@ func (d *draft) noteFailure(e event.Event) {
 		add(e.Recipients, e.Attempt.Number)
 	case *event.Bounced:
 		selected := indexSet(e.Recipients)
-		d.st.roster.All(func(n uint32, r *Recipient) {
+		d.st.roster.All(func(n uint32, r *roster.Recipient) {
 			if r.Phase.IsQueued() && (len(selected) == 0 || selected[n]) {
 				d.failed = append(d.failed, n)
 			}

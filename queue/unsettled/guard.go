@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"quorumta/internal/system/ctxtime"
-	"quorumta/queue/clock"
 )
 
 // guardInterval is how often Guard checks for a process pause.
@@ -15,7 +14,7 @@ const guardInterval = 100 * time.Millisecond
 // leader if a quorum was paused with it, while clients of other nodes have timed out. The shard's mail is
 // withheld until CollectUnconfirmed returns.
 func (l *List) Guard(ctx context.Context, shard uint16) {
-	for last := l.now(); clock.Pause(ctx, ctxtime.UntilTick(guardInterval)); last = l.now() {
+	for last := l.now(); ctxtime.Sleep(ctx, ctxtime.UntilTick(guardInterval)); last = l.now() {
 		if l.now().Sub(last) < max(l.o.Wait/2, time.Second) {
 			continue
 		}

@@ -15,10 +15,10 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/call"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -114,7 +114,7 @@ func (l *List) Keep(a *event.Accepted) {
 // startResolving withholds a message and tries every second to get it out of the queue.
 func (l *List) startResolving(id mail.MessageID, submitter event.Submitter) {
 	l.withholdWhile(id, func(ctx context.Context) {
-		for clock.Pause(ctx, time.Second) && !l.tryResolve(ctx, id, submitter) {
+		for ctxtime.Sleep(ctx, time.Second) && !l.tryResolve(ctx, id, submitter) {
 		}
 	})
 }

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/call"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -76,7 +76,7 @@ func TestRecall(t *testing.T) {
 					return nil, errors.New("refused")
 				case "old":
 					if method != Method {
-						return nil, call.ErrNoMethod
+						return nil, rpc.ErrNoMethod
 					}
 					return json.Marshal([]mail.MessageID{old})
 				}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
-	"quorumta/queue/clock"
 	"quorumta/queue/state"
 )
 
@@ -29,7 +29,7 @@ func (l *List) watchUntilCompleted(id mail.MessageID) {
 	}
 	l.o.Log.Warn("delivering a message with an unconfirmed commit that is too old to be withdrawn; it may arrive twice", "id", id)
 	l.o.Spawn(func(ctx context.Context) {
-		for wait := time.Second; clock.Pause(ctx, wait); wait = min(2*wait, maxWatchInterval) {
+		for wait := time.Second; ctxtime.Sleep(ctx, wait); wait = min(2*wait, maxWatchInterval) {
 			v := l.proposeRemoval(ctx, id)
 			if ended := v.Definite() && v.Result != state.Stale; (ended && l.recordDoubt(ctx, id)) || (v.NotProposed() && l.o.Gone(id)) {
 				l.mu.Lock()

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
-	"quorumta/queue/clock"
 )
 
 const (
@@ -113,7 +113,7 @@ func (l *List) withdrawAll(ctx context.Context, ids []mail.MessageID) {
 	var all []<-chan struct{}
 	for _, id := range ids {
 		all = append(all, l.withholdWhile(id, func(ctx context.Context) {
-			for !l.withdraw(ctx, id) && clock.Pause(ctx, time.Second) {
+			for !l.withdraw(ctx, id) && ctxtime.Sleep(ctx, time.Second) {
 			}
 		}))
 	}
@@ -137,7 +137,7 @@ func (l *List) followAwaited(node string, shard uint16, ids []mail.MessageID) {
 	}
 	running := l.o.Spawn(func(ctx context.Context) {
 		lastResponse := time.Now()
-		for len(ids) > 0 && clock.Pause(ctx, pollInterval) {
+		for len(ids) > 0 && ctxtime.Sleep(ctx, pollInterval) {
 			pollCtx, cancel := context.WithTimeout(ctx, pollTimeout)
 			deferred, awaited, err := l.queryNode(pollCtx, node, shard)
 			cancel()

@@ -20,8 +20,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/internal/system/peercred"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // Caller is the key by which connections are counted per client.
@@ -82,7 +82,7 @@ type AuthenticatedConn struct {
 type Application struct {
 	event.Application
 	// Fingerprint is derived from the idempotency key. It is nil if there is no key.
-	Fingerprint *queue.Fingerprint
+	Fingerprint *intake.Fingerprint
 	// Resubmitted says that a message with this key was accepted before.
 	Resubmitted bool
 	// Span is the span of the API call. It is invalid if the caller sent no trace context.

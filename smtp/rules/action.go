@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/access"
 	"quorumta/mail/header"
 )
 
@@ -46,7 +47,7 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 }
 
 // CheckAction returns an error if a rule cannot apply an action that has been parsed.
-func CheckAction(x *policy.Action) error {
+func CheckAction(x *access.Action) error {
 	if x.Field != "" && !isHeaderField(x.Field) {
 		return errors.New(`expected "PREPEND Name: value"`)
 	}
@@ -63,7 +64,7 @@ func isHeaderField(text string) bool {
 }
 
 // setVerdict stores the verdict of an action, as conditional if the action is.
-func (r *ruleResult) setVerdict(rule string, x *policy.Action) {
+func (r *ruleResult) setVerdict(rule string, x *access.Action) {
 	d := policy.Decision{Rule: rule, Do: policy.Verdict(x.Do), Reply: x.Reply}
 	switch policy.Verdict(x.If) {
 	case policy.Accept:
@@ -76,7 +77,7 @@ func (r *ruleResult) setVerdict(rule string, x *policy.Action) {
 }
 
 // addRouting adds an action's REDIRECT, BCC and FILTER targets to the effects.
-func (r *ruleResult) addRouting(x *policy.Action) error {
+func (r *ruleResult) addRouting(x *access.Action) error {
 	to, err := policy.ParseAddresses(x.To)
 	if err != nil {
 		return fmt.Errorf("REDIRECT: %w", err)

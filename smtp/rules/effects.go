@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 	"quorumta/mail/header"
 )
@@ -131,12 +132,12 @@ func (fd *Field) eval(f *policy.Facts) (string, error) {
 	}
 	name, _, ok := strings.Cut(text, ":")
 	switch {
-	case policy.IsTainted(name):
-		return "", fmt.Errorf("the header name %q is built from message data, which is not allowed; use a fixed name", policy.Plain(name))
+	case taint.IsTainted(name):
+		return "", fmt.Errorf("the header name %q is built from message data, which is not allowed; use a fixed name", taint.Plain(name))
 	case !ok || !header.IsName(name):
-		return "", fmt.Errorf(`invalid header %q; expected "Name: value"`, policy.Plain(text))
+		return "", fmt.Errorf(`invalid header %q; expected "Name: value"`, taint.Plain(text))
 	}
-	return policy.Plain(replaceControls(text)), nil
+	return taint.Plain(replaceControls(text)), nil
 }
 
 // replaceControls replaces control characters other than tab with spaces, whether or not they carry a taint

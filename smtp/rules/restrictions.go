@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/access"
 	"quorumta/mail"
 )
 
@@ -107,7 +108,7 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *r
 
 // evalRestriction evaluates one restriction. It returns an action, or ends if the remaining restrictions are
 // to be skipped.
-func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *policy.Facts, a *ruleResult) (x policy.Action, ends bool, err error) {
+func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *policy.Facts, a *ruleResult) (x access.Action, ends bool, err error) {
 	if isAction(word) {
 		x, err = policy.ParseAction(word)
 		return x, false, err

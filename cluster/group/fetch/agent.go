@@ -16,7 +16,7 @@ import (
 
 	"quorumta/cluster/group/futures"
 	"quorumta/cluster/transport"
-	"quorumta/cluster/wire"
+	"quorumta/internal/system/rpc"
 )
 
 const (
@@ -147,7 +147,7 @@ func (a *Agent) Send(peer raft.ServerID, args *raft.InstallSnapshotRequest, data
 	if err == nil {
 		return manifestBody{bytes.NewReader(p.manifest), p.size}, nil
 	}
-	if !errors.Is(err, wire.ErrNoMethod) {
+	if !errors.Is(err, rpc.ErrNoMethod) {
 		return nil, fmt.Errorf("%s could not fetch the snapshot: %w", peer, err)
 	}
 	meta, whole, err := snapshots{a.o.Snapshots, a}.openStream(p.id)

@@ -3,6 +3,7 @@ package fold
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -13,10 +14,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/checkpoint"
-	"quorumta/cluster/group/internal/history"
 	"quorumta/cluster/store"
 	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/snapshot"
 )
+
+// ErrDiverged means that the replica's entries contradict those of the others, as they do after disks have been
+// rolled back (PROTOCOL 63). It may hold the only copy of some messages, so it must be neither resumed nor
+// rebuilt.
+var ErrDiverged = errors.New("the replica has diverged from the others")
 
 // Options configures an FSM. Every field is required unless documented otherwise.
 type Options struct {
@@ -24,7 +30,7 @@ type Options struct {
 	// Machine is nil for a witness, whose state records only the applied index.
 	Machine   Machine
 	State     *store.State
-	Snapshots *store.Snapshots
+	Snapshots *snapshot.Store
 	// Flush makes the state durable.
 	Flush func() error
 	// Skip reports whether the cluster has decided to skip the entry. Nil means never.
@@ -35,7 +41,7 @@ type Options struct {
 	// means that it never will be.
 	Durable func(index uint64) error
 	// Kept returns a reference to an entry's data if it is stored outside the log.
-	Kept func(l *raft.Log) (store.Ref, bool)
+	Kept func(l *raft.Log) (rows.Ref, bool)
 	// Applied is called with the duration and size of each batch, and Skipped for each skipped entry.
 	Applied func(elapsed time.Duration, entries int)
 	Skipped func()
@@ -161,7 +167,7 @@ func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 	for i, l := range logs {
 		if l.Index <= applied && l.Term > term {
 			u.Discard()
-			return fmt.Errorf("%w: entry %d of term %d is new, but its data already reaches entry %d of term %d", history.ErrDiverged, l.Index, l.Term, applied, term)
+			return fmt.Errorf("%w: entry %d of term %d is new, but its data already reaches entry %d of term %d", ErrDiverged, l.Index, l.Term, applied, term)
 		}
 		if l.Index <= applied {
 			continue // replayed; its effects are already in the state

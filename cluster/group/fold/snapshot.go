@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
+	"quorumta/cluster/store/raftlog"
 )
 
 // Snapshot implements raft.FSM.
@@ -47,7 +48,7 @@ func (f *FSM) Replaced() {
 // Unrestorable wraps a restore error in store.ErrDamaged, unless it is already one of the store's sentinel
 // errors. A retry would not help: the snapshot is corrupt or missing, and the old state may be gone too.
 func Unrestorable(err error) error {
-	for _, other := range []error{store.ErrDamaged, store.ErrDead, store.ErrDropped, store.ErrForeign} {
+	for _, other := range []error{store.ErrDamaged, store.ErrDead, raftlog.ErrDropped, store.ErrForeign} {
 		if errors.Is(err, other) {
 			return err
 		}

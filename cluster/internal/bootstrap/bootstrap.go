@@ -33,8 +33,6 @@ const (
 	Method rpc.Method[struct{}, Status] = "cluster.bootstrap"
 	// timeout limits one round of RPCs.
 	timeout = 2 * time.Second
-	// placeholder is the incarnation of an absent member, which replaces it when it joins.
-	placeholder = control.PlaceholderIncarnation
 )
 
 // Options configure an Agreement.
@@ -167,7 +165,7 @@ func (a *Agreement) members(statuses map[string]Status, level int) (members []co
 	for _, name := range slices.Sorted(slices.Values(a.o.Initial)) {
 		s, present := statuses[name]
 		if !present || slices.Contains(a.absent, name) {
-			s.Member = control.Member{Name: name, Incarnation: placeholder, Address: a.o.Addresses[name], Level: level}
+			s.Member = control.Member{Name: name, Incarnation: control.PlaceholderIncarnation, Address: a.o.Addresses[name], Level: level}
 		}
 		members = append(members, s.Member)
 	}
@@ -191,7 +189,7 @@ func explain(failures map[string]error) error {
 		switch err := failures[name]; {
 		case errors.Is(err, wire.ErrForeign):
 			reasons = append(reasons, Rejected(name))
-		case errors.Is(err, wire.ErrNoMethod):
+		case errors.Is(err, rpc.ErrNoMethod):
 			reasons = append(reasons, fmt.Errorf("%s runs an older version: start a new cluster with the same version on all nodes", name))
 		default:
 			unresponsive = append(unresponsive, name)

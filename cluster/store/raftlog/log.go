@@ -64,7 +64,8 @@ var (
 	_ raft.StableStore       = (*Log)(nil)
 	_ raft.MonotonicLogStore = (*Log)(nil)
 
-	// ErrDropped means that the shard was dropped while the caller still held its Log.
+	// ErrDropped means that the shard was dropped while the caller still held its Log, State or Mark. The caller
+	// must reopen them.
 	ErrDropped = errors.New("the shard's data has been deleted")
 
 	// ErrDamaged means that the data on disk differs from what was written.

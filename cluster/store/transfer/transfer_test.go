@@ -342,7 +342,7 @@ func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 }
 
 // install does what the group does when it receives the manifest through Raft.
-func install(n *store.Snapshots, m *transfer.Manifest) error {
+func install(n *snapshot.Store, m *transfer.Manifest) error {
 	k, err := n.Create(1, 50, 3, raft.Configuration{}, 1, nil)
 	if err != nil {
 		return err
@@ -361,7 +361,7 @@ func install(n *store.Snapshots, m *transfer.Manifest) error {
 	return k.Close()
 }
 
-func restore(n *store.Snapshots, st *store.State) error {
+func restore(n *snapshot.Store, st *store.State) error {
 	id, _, _, ok := n.Received()
 	if !ok {
 		return errors.New("nothing was received")

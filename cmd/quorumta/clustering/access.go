@@ -12,6 +12,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/duration"
+	"quorumta/mail"
 )
 
 type accessCmd struct {
@@ -45,7 +46,7 @@ func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		fmt.Fprintf(w, "admin\tadmin\t%s\n", initial)
 		for _, b := range list.Blocked {
-			fmt.Fprintf(w, "%s\tnone\tweb UI logins blocked since %s\n", console.OneLine(b.Name), b.Since.Format(time.RFC3339))
+			fmt.Fprintf(w, "%s\tnone\tweb UI logins blocked since %s\n", mail.Printable(b.Name), b.Since.Format(time.RFC3339))
 		}
 		if slices.ContainsFunc(list.Access, func(a api.Access) bool { return a.Invalidated }) {
 			fmt.Fprintln(s.Err, "certificates signed before the CA was rotated no longer work; replace each with quorumta cluster certificate issue NAME")

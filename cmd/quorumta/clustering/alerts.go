@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // maxPrintedNotices limits the notices in the text output, since there can be one per destination.
@@ -32,7 +32,7 @@ func problemsOf(status *api.Status) []api.Alert {
 
 // printVerdict prints whether mail is getting through, as the overview does, and what else awaits the operator.
 func printVerdict(w io.Writer, status *api.Status) {
-	fmt.Fprintf(w, "%s.", console.OneLine(status.Verdict()))
+	fmt.Fprintf(w, "%s.", mail.Printable(status.Verdict()))
 	if len(status.Alerts) > 0 {
 		fmt.Fprint(w, " See the alerts below.")
 	}
@@ -66,9 +66,9 @@ func printProblems(w io.Writer, problems []api.Alert) {
 			fmt.Fprintf(w, "\n%s\n", severityLabels[severity].heading)
 		}
 		printed[severity]++
-		fmt.Fprintf(w, "%s: %s, since %s\n    %s\n", severityLabels[severity].prefix, problemTitle(a), a.Since.Format(time.RFC3339), console.OneLine(a.Action))
+		fmt.Fprintf(w, "%s: %s, since %s\n    %s\n", severityLabels[severity].prefix, problemTitle(a), a.Since.Format(time.RFC3339), mail.Printable(a.Action))
 		if !strings.Contains(a.Summary, a.Reply) {
-			fmt.Fprintf(w, "    Last reply: %s\n", console.OneLine(a.Reply))
+			fmt.Fprintf(w, "    Last reply: %s\n", mail.Printable(a.Reply))
 		}
 		if a.Unconfirmed {
 			fmt.Fprintln(w, "    No node is observing this at the moment, but nothing has shown that it is over.")
@@ -79,7 +79,7 @@ func printProblems(w io.Writer, problems []api.Alert) {
 // problemTitle returns a problem's summary and the nodes that report it.
 func problemTitle(a api.Alert) string {
 	if a.Node == "" {
-		return console.OneLine(a.Summary)
+		return mail.Printable(a.Summary)
 	}
-	return console.OneLine(a.Summary + " (" + a.Node + ")")
+	return mail.Printable(a.Summary + " (" + a.Node + ")")
 }

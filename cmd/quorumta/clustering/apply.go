@@ -17,6 +17,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/mail"
 )
 
 // ApplyCommand is the command line of "quorumta apply".
@@ -267,7 +268,7 @@ func validateAndReload(ctx context.Context, client *api.Client, reload *settings
 		return err
 	}
 	for _, note := range hopNotes(ctx, client, before, api.PushRequest{}) {
-		fmt.Fprintln(s.Err, console.OneLine(note))
+		fmt.Fprintln(s.Err, mail.Printable(note))
 	}
 	return nil
 }

@@ -18,7 +18,6 @@ import (
 	"quorumta/cluster/store/backup"
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/internal/system/encryption"
@@ -56,7 +55,7 @@ type section struct {
 // Run writes the backup to a temporary file, verifies it and then renames it, so a file with the requested
 // name is always a complete backup.
 func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
-	var rate config.Size
+	var rate value.Size
 	if c.Rate != "" {
 		var err error
 		if rate, err = value.ParseSize(c.Rate); err != nil {

@@ -18,6 +18,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/floating"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // Commands holds the subcommands of "quorumta cluster".
@@ -94,7 +95,7 @@ func printStatus(s console.Streams, status *api.Status) error {
 		}
 	}
 	for _, f := range status.FloatingAddresses {
-		fmt.Fprintf(w, "\nfloating address %s: %s\n", console.OneLine(f.Address), f.Describe())
+		fmt.Fprintf(w, "\nfloating address %s: %s\n", mail.Printable(f.Address), f.Describe())
 	}
 	printReplicaTarget(w, status)
 	printEncryption(w, status.Encryption)
@@ -182,10 +183,10 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	var all []string
 	for _, n := range status.Nodes {
 		if n.NotReady.RejectsMail() {
-			all = append(all, n.Name+": not ready: "+console.OneLine(n.NotReady.Detail))
+			all = append(all, n.Name+": not ready: "+mail.Printable(n.NotReady.Detail))
 		}
 		if n.FallbackError != "" {
-			all = append(all, n.Name+": "+console.OneLine(n.FallbackError))
+			all = append(all, n.Name+": "+mail.Printable(n.FallbackError))
 		}
 		if n.FallbackMessages > 0 {
 			all = append(all, describeFallbackMail(n))
@@ -202,7 +203,7 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 		}
 	}
 	for _, line := range status.DescribeDefects() {
-		all = append(all, console.OneLine(line))
+		all = append(all, mail.Printable(line))
 	}
 	if status.Unconfirmed != nil {
 		all = append(all, describeUnconfirmed(status.Unconfirmed))
@@ -217,7 +218,7 @@ func tokenLines(nodes []api.Node, now time.Time) (lines []string) {
 	by := map[string][]string{}
 	for _, n := range nodes {
 		for _, t := range n.LocalStatus.Tokens {
-			line := console.OneLine(t.Summary(now))
+			line := mail.Printable(t.Summary(now))
 			if by[line] == nil {
 				lines = append(lines, line)
 			}

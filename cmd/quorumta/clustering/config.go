@@ -19,6 +19,7 @@ import (
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/system/duration"
+	"quorumta/mail"
 	"quorumta/node/rules"
 )
 
@@ -176,7 +177,7 @@ func (c *rollbackCmd) printUndone(ctx context.Context, client *api.Client, w io.
 		if c.KeepUsers {
 			line += ", except for any changes to users"
 		}
-		fmt.Fprintln(w, console.OneLine(line))
+		fmt.Fprintln(w, mail.Printable(line))
 	}
 }
 
@@ -302,7 +303,7 @@ func printDiagnostics(s console.Streams, done *api.PushAnswer) {
 		fmt.Fprintf(s.Err, "%s (%s)\n", line, strings.Join(by[line], ", "))
 	}
 	for _, note := range done.Notes {
-		fmt.Fprintln(s.Err, console.OneLine(note))
+		fmt.Fprintln(s.Err, mail.Printable(note))
 	}
 }
 
@@ -329,7 +330,7 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 		return nil
 	case done.ReplacedBy != nil:
 		fmt.Fprintf(s.Err, "configuration %d was stored, but configuration %d (%s) has already replaced it; review it with quorumta cluster config show\n",
-			done.Pushed.Number, done.ReplacedBy.Number, console.OneLine(done.ReplacedBy.By))
+			done.Pushed.Number, done.ReplacedBy.Number, mail.Printable(done.ReplacedBy.By))
 		return nil
 	case done.Unconfirmed != nil:
 		defer fmt.Fprintln(s.Out, describeUnconfirmed(done.Unconfirmed))
@@ -377,7 +378,7 @@ func printConfigurations(s console.Streams, status *api.Status) error {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", p.Number, p.At.Local().Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "), console.OneLine(p.Changes))
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", p.Number, p.At.Local().Format(time.DateTime), mail.Printable(p.By), strings.Join(nodes, " "), mail.Printable(p.Changes))
 	}
 	if status.Unconfirmed != nil {
 		fmt.Fprintln(w, "\n"+describeUnconfirmed(status.Unconfirmed))
@@ -425,7 +426,7 @@ func confirm(ctx context.Context, t *console.Target, s console.Streams, q api.Co
 // describeUnconfirmed explains when an unconfirmed configuration will be rolled back, or why it already was.
 func describeUnconfirmed(u *api.Unconfirmed) string {
 	if u.RollbackReason != "" {
-		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, console.OneLine(u.RollbackReason))
+		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, mail.Printable(u.RollbackReason))
 	}
 	return fmt.Sprintf("configuration %d will be rolled back at %s, or sooner if more than %.0f%% of recipients and logins are rejected or %.0f%% of first delivery attempts fail\n"+
 		"    to keep it: quorumta cluster config confirm", u.Number, u.Until.Local().Format(time.DateTime), 100*u.Limits.Refused, 100*u.Limits.Undelivered)
@@ -444,7 +445,7 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, show, func(stored *api.ShownConfiguration) error {
 		_, err := io.WriteString(s.Out, stored.Text)
 		for _, name := range stored.Files {
-			fmt.Fprintln(s.Out, "# pushed file:", console.OneLine(name))
+			fmt.Fprintln(s.Out, "# pushed file:", mail.Printable(name))
 		}
 		return err
 	})
@@ -482,7 +483,7 @@ func configWarnings(own api.LocalStatus, status *api.Status) (warnings []string)
 		warnings = append(warnings, "restart the node to apply changes to "+strings.Join(c.Restart, " "))
 	}
 	for _, line := range c.Warnings() {
-		warnings = append(warnings, console.OneLine(line))
+		warnings = append(warnings, mail.Printable(line))
 	}
 	return warnings
 }

@@ -9,6 +9,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
+	"quorumta/mail"
 )
 
 // lossText says why a change needs consent.
@@ -50,7 +51,7 @@ func (p *briefPreview) requireConsent(ctx context.Context, t *console.Target, s 
 	p.printLines(s)
 	for _, loss := range impact.Losses {
 		if !slices.Contains(impact.Lines, loss) {
-			fmt.Fprintln(s.Out, "preview:", console.OneLine(loss))
+			fmt.Fprintln(s.Out, "preview:", mail.Printable(loss))
 		}
 	}
 	switch {

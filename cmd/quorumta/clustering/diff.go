@@ -15,6 +15,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
+	"quorumta/mail"
 	"quorumta/node/rules"
 )
 
@@ -56,7 +57,7 @@ func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
 	err = console.Query(ctx, &c.Target, s, compare, func(d *api.ConfigurationDiff) error {
 		_, err := io.WriteString(s.Out, d.Diff)
 		for _, note := range d.Notes {
-			fmt.Fprintln(s.Err, console.OneLine(note))
+			fmt.Fprintln(s.Err, mail.Printable(note))
 		}
 		return err
 	})
@@ -132,7 +133,7 @@ func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, text str
 	case err != nil: // returned below, after the output is flushed
 	case c.Details:
 		for _, note := range result.Notes {
-			fmt.Fprintln(s.Err, console.OneLine(note))
+			fmt.Fprintln(s.Err, mail.Printable(note))
 		}
 	case c.JSON:
 		err = console.PrintJSON(out, result)
@@ -156,9 +157,9 @@ func printImpact(w io.Writer, f *api.Forecast) {
 			fmt.Fprintln(w, "\n"+section.title)
 		}
 		for _, e := range section.effects {
-			fmt.Fprintln(w, console.OneLine(e.Text))
+			fmt.Fprintln(w, mail.Printable(e.Text))
 			for _, d := range e.Examples {
-				fmt.Fprintf(w, "    %s  %s\n", cmp.Or(d.ID, "rejected "+d.At.Local().Format(time.DateTime)), console.OneLine(d.Describe(e.Kind)))
+				fmt.Fprintf(w, "    %s  %s\n", cmp.Or(d.ID, "rejected "+d.At.Local().Format(time.DateTime)), mail.Printable(d.Describe(e.Kind)))
 			}
 		}
 	}
@@ -166,6 +167,6 @@ func printImpact(w io.Writer, f *api.Forecast) {
 		fmt.Fprintln(w)
 	}
 	for _, note := range f.Notes {
-		fmt.Fprintln(w, console.OneLine(note))
+		fmt.Fprintln(w, mail.Printable(note))
 	}
 }

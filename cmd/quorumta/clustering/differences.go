@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // printDifferences warns about settings that must be identical on all nodes but are not, and about files.
@@ -93,7 +93,7 @@ func printFiles(w io.Writer, files []api.FileDrift, advice string) {
 	}
 	fmt.Fprintln(w)
 	for _, f := range files[:min(len(files), maxDriftLines)] {
-		fmt.Fprintln(w, "file", console.OneLine(f.Text()))
+		fmt.Fprintln(w, "file", mail.Printable(f.Text()))
 	}
 	if len(files) > maxDriftLines {
 		fmt.Fprintf(w, "and %d more files; use --json to list them all\n", len(files)-maxDriftLines)

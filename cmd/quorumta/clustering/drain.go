@@ -11,6 +11,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/mail"
 )
 
 type drainCmd struct {
@@ -51,7 +52,7 @@ func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	if !c.JSON { // PrintResult prints them
 		for _, warning := range done.Warnings {
-			fmt.Fprintln(s.Err, "warning:", console.OneLine(warning))
+			fmt.Fprintln(s.Err, "warning:", mail.Printable(warning))
 		}
 	}
 	if err == nil && c.Wait != 0 && state != nodeDown {

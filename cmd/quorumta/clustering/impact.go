@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // previewTime holds the flag of the commands that preview a change.
@@ -145,10 +146,10 @@ func (p *briefPreview) print(s console.Streams) {
 	}
 	p.printLines(s)
 	if len(p.irreversible) > 0 {
-		fmt.Fprintln(s.Out, "no rollback can restore the previous content of", console.OneLine(strings.Join(p.irreversible, ", ")))
+		fmt.Fprintln(s.Out, "no rollback can restore the previous content of", mail.Printable(strings.Join(p.irreversible, ", ")))
 	}
 	if p.undo != "" {
-		fmt.Fprintln(s.Err, console.OneLine(p.undo))
+		fmt.Fprintln(s.Err, mail.Printable(p.undo))
 	}
 }
 
@@ -159,7 +160,7 @@ func (p *briefPreview) printLines(s console.Streams) {
 	}
 	p.printed = true
 	for _, line := range p.answer.Impact.Lines {
-		fmt.Fprintln(s.Out, "preview:", console.OneLine(line))
+		fmt.Fprintln(s.Out, "preview:", mail.Printable(line))
 	}
 }
 

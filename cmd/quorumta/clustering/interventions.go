@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/hopname"
+	"quorumta/mail"
 )
 
 // interventions describes each suspension, routing override and configuration on trial in one line.
@@ -24,7 +24,7 @@ func interventions(status *api.Status) (lines []string) {
 		lines = append(lines, fmt.Sprintf("configuration %d is on trial, pushed%s", trial.Number, describeTerms(trial.By, &trial.At, &status.Unconfirmed.Until, trial.Changes)))
 	}
 	for i := range lines {
-		lines[i] = console.OneLine(lines[i])
+		lines[i] = mail.Printable(lines[i])
 	}
 	return lines
 }
@@ -36,7 +36,7 @@ func waitingLines(status *api.Status) (lines []string) {
 		if !a.IsAboutSite() || status.Waiting == nil || (a.Impact == "" && !status.Waiting.Hop(a.Subject).Configured) {
 			continue
 		}
-		line := console.OneLine(fmt.Sprintf("next hop %s: %s", hopname.Label(a.Subject), status.Waiting.ForHop(a.Subject)))
+		line := mail.Printable(fmt.Sprintf("next hop %s: %s", hopname.Label(a.Subject), status.Waiting.ForHop(a.Subject)))
 		if !slices.Contains(lines, line) {
 			lines = append(lines, line)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/admission"
+	"quorumta/internal/system/version"
 	"quorumta/node/founding/setup"
 	"quorumta/node/rollout"
 	"quorumta/queue/event"
@@ -30,24 +31,18 @@ func (c *joinCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	if c.Ensure && before != nil {
-		return PrintMembership(s, before, false, c.JSON)
+		return admission.Print(s, before, false, c.JSON)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	var a *setup.Admission
 	if c.IgnoreMissingFiles {
-		a, err = setup.Rejoin(ctx, f, console.Version(), event.Newest)
+		a, err = setup.Rejoin(ctx, f, version.String(), event.Newest)
 	} else {
-		a, err = setup.RejoinIfComplete(ctx, f, console.Version(), event.Newest, rollout.AbsentFiles(f))
+		a, err = setup.RejoinIfComplete(ctx, f, version.String(), event.Newest, rollout.AbsentFiles(f))
 	}
 	if err != nil {
 		return err
 	}
-	return PrintMembership(s, a, before == nil, c.JSON)
-}
-
-// PrintMembership reports that a node has joined the cluster, or had joined before unless joined is set, and prints
-// the command that starts it.
-func PrintMembership(s console.Streams, a *setup.Admission, joined, json bool) error {
-	return admission.Print(s, a, joined, json)
+	return admission.Print(s, a, before == nil, c.JSON)
 }

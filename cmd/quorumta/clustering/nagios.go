@@ -12,6 +12,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // The exit statuses of a Nagios plugin, other than 0.
@@ -38,7 +39,7 @@ func (c *statusCmd) runCheck(ctx context.Context, w io.Writer) error {
 	defer cancel()
 	status, err := client.Status(ctx)
 	if err != nil && (errors.Is(err, api.ErrUnreachable) || ctx.Err() != nil) {
-		fmt.Fprintln(w, "QUORUMTA CRITICAL -", escapePipes(console.OneLine(err.Error())))
+		fmt.Fprintln(w, "QUORUMTA CRITICAL -", escapePipes(mail.Printable(err.Error())))
 		return checkCritical
 	}
 	if err != nil {
@@ -49,7 +50,7 @@ func (c *statusCmd) runCheck(ctx context.Context, w io.Writer) error {
 
 // printUnknown prints why the state could not be checked, and returns checkUnknown.
 func printUnknown(w io.Writer, reason string) error {
-	fmt.Fprintln(w, "QUORUMTA UNKNOWN -", escapePipes(console.OneLine(reason)))
+	fmt.Fprintln(w, "QUORUMTA UNKNOWN -", escapePipes(mail.Printable(reason)))
 	return checkUnknown
 }
 
@@ -78,7 +79,7 @@ func printCheck(w io.Writer, status *api.Status) (exit error) {
 	}
 	var details strings.Builder
 	if verdict := status.Verdict(); exit == nil && verdict != api.Flowing {
-		line += "; " + console.OneLine(verdict)
+		line += "; " + mail.Printable(verdict)
 	}
 	if all := interventions(status); len(all) > 0 {
 		line += "; " + all[0]

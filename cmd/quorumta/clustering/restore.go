@@ -11,6 +11,7 @@ import (
 	"quorumta/cmd/quorumta/internal/floating"
 	"quorumta/internal/config"
 	"quorumta/internal/config/snapshot"
+	"quorumta/internal/system/version"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/salvage"
 	"quorumta/node/founding/setup"
@@ -45,7 +46,7 @@ func (c *restoreCmd) Run(s console.Streams) error {
 	}
 	repeated := r != nil
 	if err == nil && !repeated {
-		r, err = salvage.Restore(f, path, salvage.RestoreOptions{Version: console.Version(), Progress: progress, Check: install, IgnoreMissingKeys: c.IgnoreMissingKeys})
+		r, err = salvage.Restore(f, path, salvage.RestoreOptions{Version: version.String(), Progress: progress, Check: install, IgnoreMissingKeys: c.IgnoreMissingKeys})
 	}
 	if err != nil {
 		return withInputName(err, c.File, path)

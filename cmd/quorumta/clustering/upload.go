@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/mail"
 )
 
 // prepareConfig is like readConfig, but also accepts a directory. It then uploads the files that the node lacks,
@@ -50,7 +51,7 @@ func uploadDirectory(ctx context.Context, client *api.Client, s console.Streams,
 		return "", shared, err
 	}
 	for _, note := range dir.Notes {
-		fmt.Fprintln(s.Err, console.OneLine(note))
+		fmt.Fprintln(s.Err, mail.Printable(note))
 	}
 	id, err := settings.Upload(ctx, client, dir)
 	return fileset.WithID(text, id), shared, err

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 type usageCmd struct {
@@ -29,7 +30,7 @@ func printUsage(s console.Streams, u *api.Usage) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "CLASS\tAPPLICATION\tENTRIES\tBYTES\tLIMIT PER SHARD\tFULLEST SHARD")
 	for _, b := range u.Budgets {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d%%\n", b.Class, cmp.Or(console.OneLine(b.Application), "-"), b.Entries, b.Bytes,
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d%%\n", b.Class, cmp.Or(mail.Printable(b.Application), "-"), b.Entries, b.Bytes,
 			b.ShardLimitBytes, 100*b.FullestShardBytes/max(b.ShardLimitBytes, 1))
 	}
 	err := w.Flush()

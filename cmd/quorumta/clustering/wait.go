@@ -11,6 +11,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/system/errmark"
+	"quorumta/mail"
 )
 
 type waitCmd struct {
@@ -134,7 +135,7 @@ func (c *waitCmd) obstacle(status *api.Status, goal api.CatchUpGoal) string {
 		}
 		// Only a check since the start of the command shows that keepalived has not just been stopped.
 		if loss := status.AddressLoss(n.Name, c.waited); c.Spare && loss != "" {
-			return n.Name + " cannot be stopped, because " + console.OneLine(loss) + "; quorumta cluster status shows how to repair that"
+			return n.Name + " cannot be stopped, because " + mail.Printable(loss) + "; quorumta cluster status shows how to repair that"
 		}
 	}
 	return ""

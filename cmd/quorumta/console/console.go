@@ -75,10 +75,6 @@ func Status(err error) int {
 	return ExitFailed
 }
 
-// OneLine replaces line breaks and control characters in untrusted text, so that it stays on one line and
-// cannot control the terminal.
-func OneLine(s string) string { return mail.Printable(s) }
-
 // ToTerminal returns streams that escape terminal control characters, because commands print untrusted text.
 // The escaping does not change the meaning of JSON.
 func (s Streams) ToTerminal() Streams {

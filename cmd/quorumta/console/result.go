@@ -11,6 +11,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // PrintResult prints the result of a command that changes something: as JSON, or as text unless that is "". Skipped
@@ -27,7 +28,7 @@ func PrintResult(s Streams, asJSON bool, done api.Done, text string, err error) 
 		_, unwritten = fmt.Fprintln(s.Out, text)
 	}
 	for _, line := range done.Notes() {
-		fmt.Fprintln(s.Err, OneLine(line))
+		fmt.Fprintln(s.Err, mail.Printable(line))
 	}
 	return cmp.Or(err, unwritten)
 }

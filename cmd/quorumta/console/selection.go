@@ -3,6 +3,8 @@ package console
 import (
 	"fmt"
 	"strings"
+
+	"quorumta/mail"
 )
 
 // PrintSelection prints on standard error how a bulk command has read its selection: the kind of items, in the plural,
@@ -12,5 +14,5 @@ func PrintSelection(s Streams, items string, filters []string) {
 		fmt.Fprintln(s.Err, "selecting all", items)
 		return
 	}
-	fmt.Fprintf(s.Err, "selecting %s: %s\n", items, OneLine(strings.Join(filters, ", and ")))
+	fmt.Fprintf(s.Err, "selecting %s: %s\n", items, mail.Printable(strings.Join(filters, ", and ")))
 }

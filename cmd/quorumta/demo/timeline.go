@@ -11,6 +11,7 @@ import (
 	"quorumta/bench/load"
 	"quorumta/bench/proc"
 	"quorumta/bench/trial"
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -65,7 +66,7 @@ func (l *timeline) printf(format string, args ...any) {
 func (l *timeline) reportProgress(sending context.Context, total time.Duration) {
 	for range progressRows {
 		before := l.load.Report().Acknowledged
-		if proc.Sleep(sending, total/(progressRows+1)) != nil {
+		if ctxtime.Wait(sending, total/(progressRows+1)) != nil {
 			return
 		}
 		if l.load.Report().Acknowledged > before {
@@ -80,7 +81,7 @@ func (l *timeline) reportProgress(sending context.Context, total time.Duration) 
 // has begun, so that all nodes are running when it returns nil.
 func (l *timeline) killNodes(ctx, sending context.Context, total time.Duration) error {
 	next := l.started.Add(min(firstKill, total/3))
-	for round := 0; proc.Sleep(sending, time.Until(next)) == nil && sending.Err() == nil; round++ {
+	for round := 0; ctxtime.Wait(sending, time.Until(next)) == nil && sending.Err() == nil; round++ {
 		next = time.Now().Add(killEvery)
 		victim, shards, err := l.chooseVictim(ctx, round)
 		if err != nil {
@@ -91,7 +92,7 @@ func (l *timeline) killNodes(ctx, sending context.Context, total time.Duration) 
 		if err := l.awaitFailover(ctx, victim, shards); err != nil {
 			return err
 		}
-		_ = proc.Sleep(sending, downtime) // restart at once if sending has ended
+		_ = ctxtime.Wait(sending, downtime) // restart at once if sending has ended
 		if err := l.restart(ctx, victim); err != nil {
 			return err
 		}

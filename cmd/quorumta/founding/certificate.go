@@ -19,7 +19,7 @@ import (
 func warnOfGeneratedCertificate(w io.Writer, path string) {
 	text, _ := textfile.Read(path) // starting the node reports errors
 	f, _ := config.Inspect(text, path, "")
-	if f == nil || !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return len(l.Logins) > 0 && l.Certificate == "" }) {
+	if f == nil || !slices.ContainsFunc(f.Listeners, func(l value.Listener) bool { return len(l.Logins) > 0 && l.Certificate == "" }) {
 		return
 	}
 	if pair, err := textfile.KeyPair(f.TLS.Cert, f.TLS.Key); err == nil && slices.Contains(pair.Leaf.Subject.Organization, "quorumta") {

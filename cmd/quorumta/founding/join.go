@@ -14,6 +14,7 @@ import (
 	"quorumta/cmd/quorumta/internal/admission"
 	"quorumta/cmd/quorumta/internal/floating"
 	"quorumta/internal/admin/token"
+	"quorumta/internal/system/version"
 	"quorumta/node/founding/setup"
 	"quorumta/queue/event"
 )
@@ -52,7 +53,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	defer cancel()
 	n := setup.Newcomer{
 		Cluster: c.Join, Token: t, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness, WantsCAKey: !c.WithoutCAKey,
-		Version: console.Version(), Level: event.Newest, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
+		Version: version.String(), Level: event.Newest, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
 	}
 	if c.keepalived != nil {
 		n.Members = c.keepalived

@@ -24,8 +24,6 @@ import (
 const (
 	account     = "quorumta"
 	settingsDir = "/etc/quorumta"
-	stateDir    = setup.StateDir
-	runtimeDir  = setup.RunDir
 	aliasesFile = "/etc/aliases"
 	// failedStartFile exists if init has set up the node but could not start it or keepalived. The next init then resumes.
 	failedStartFile = "/run/quorumta.init-failed"
@@ -146,7 +144,7 @@ func (c *Command) startService(ctx context.Context, s console.Streams, config st
 // joinLocalNode asks the cluster to admit this machine's node, moves the generated files to /etc/quorumta and
 // makes the service account their owner.
 func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, error) {
-	for _, path := range []string{filepath.Join(settingsDir, "quorumta.yaml"), filepath.Join(stateDir, "data")} {
+	for _, path := range []string{filepath.Join(settingsDir, "quorumta.yaml"), filepath.Join(setup.StateDir, "data")} {
 		if err := setup.Vacant(path); err != nil {
 			return nil, err
 		}
@@ -158,7 +156,7 @@ func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, err
 	if err != nil {
 		return nil, err
 	}
-	n.Dir, n.FilesDir, n.Home = dir, settingsDir, setup.Home{State: stateDir, Run: runtimeDir}
+	n.Dir, n.FilesDir, n.Home = dir, settingsDir, setup.Home{State: setup.StateDir, Run: setup.RunDir}
 	if name, err := migrate.FullHostname(); err == nil && value.IsHostName(name) && !strings.HasPrefix(name, "localhost") && (n.Name == "" || strings.Contains(name, ".")) {
 		n.Hostname = name
 	}
@@ -250,7 +248,7 @@ func (c *Command) localHostname() (string, error) {
 // planLocalNode returns the setup plan for this machine, built from the flags, the host name and the system's
 // alias file.
 func (c *Command) planLocalNode(ctx context.Context, s console.Streams) (m setup.Machine, err error) {
-	m = setup.Machine{User: account, Home: setup.Home{State: stateDir, Run: runtimeDir}}
+	m = setup.Machine{User: account, Home: setup.Home{State: setup.StateDir, Run: setup.RunDir}}
 	if m.Hostname, err = c.localHostname(); err != nil {
 		return m, err
 	}

@@ -24,6 +24,7 @@ import (
 	"quorumta/internal/config/snapshot"
 	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/version"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/salvage"
 	"quorumta/node/founding/setup"
@@ -144,7 +145,7 @@ func (r *restoration) planMachine() (err error) {
 	if r.Dir == "" {
 		m.Dir = settingsDir
 		m.User = account
-		m.Home = setup.Home{State: stateDir, Run: runtimeDir}
+		m.Home = setup.Home{State: setup.StateDir, Run: setup.RunDir}
 		m.Nodes = setup.MachineNode(host, r.Port)
 	} else {
 		m.Dir = filepath.Join(r.Dir, name)
@@ -192,7 +193,7 @@ func (r *restoration) install() (*salvage.Restored, error) {
 	done, err := salvage.EarlierRestore(f, r.Restore)
 	if err == nil && done == nil {
 		done, err = salvage.Restore(f, r.Restore, salvage.RestoreOptions{
-			Version:  console.Version(),
+			Version:  version.String(),
 			Progress: func(step string) { fmt.Fprintln(r.log, step) },
 			Check:    func(kept string) error { return r.installSettings(f, kept) },
 		})

@@ -135,7 +135,7 @@ func formatResult(name string, done *api.Done) string {
 func formatPartial(done *api.Done) string {
 	var text strings.Builder
 	for _, change := range done.Partial {
-		text.WriteString("\n" + console.OneLine(change.String()))
+		text.WriteString("\n" + mail.Printable(change.String()))
 	}
 	if more := done.PartialCount - len(done.Partial); more > 0 {
 		fmt.Fprintf(&text, "\nand only the selected recipients of %d more messages", more)

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // Audit implements "quorumta audit", which shows the audit log.
@@ -97,7 +98,7 @@ func printAuditLog(s console.Streams, all *api.Audit, now time.Time) error {
 		}
 		fmt.Fprint(w, formatShortTime(a.At.Local(), now))
 		for _, text := range []string{a.By, command, touched, a.Reason} {
-			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
+			fmt.Fprint(w, "\t", mail.Printable(cmp.Or(text, "-")))
 		}
 		fmt.Fprintln(w)
 	}

@@ -14,6 +14,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/internal/system/textfile"
+	"quorumta/mail"
 )
 
 const (
@@ -142,7 +143,7 @@ func (f *auditFeed) print(page *api.AuditFeed) error {
 // report prints a problem on standard error, unless it is "" or has just been printed.
 func (f *auditFeed) report(problem string) {
 	if problem != "" && problem != f.problem {
-		fmt.Fprintln(f.streams.Err, console.OneLine(problem))
+		fmt.Fprintln(f.streams.Err, mail.Printable(problem))
 	}
 	f.problem = problem
 }

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 	"quorumta/node/founding/salvage"
 )
 
@@ -77,7 +78,7 @@ func printAges(s console.Streams, a *api.Ages) error {
 		for _, n := range recipients {
 			all += n
 		}
-		fmt.Fprintf(w, "%s\t%d\t", console.OneLine(name), all)
+		fmt.Fprintf(w, "%s\t%d\t", mail.Printable(name), all)
 		for _, n := range recipients {
 			fmt.Fprintf(w, "%d\t", n)
 		}

@@ -37,9 +37,9 @@ func printDeadLetters(s console.Streams, found *api.DeadLetters) error {
 		if m.RetainedUntil != nil {
 			until = m.RetainedUntil.Format(time.RFC3339)
 		}
-		message := fmt.Sprintf("%s\t%s\t%s\t<%s>", m.ID, until, console.OneLine(m.Owner), console.OneLine(m.From))
+		message := fmt.Sprintf("%s\t%s\t%s\t<%s>", m.ID, until, mail.Printable(m.Owner), mail.Printable(m.From))
 		for _, r := range m.Recipients {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", message, console.OneLine(r.Address), console.OneLine(r.Reply))
+			fmt.Fprintf(w, "%s\t%s\t%s\n", message, mail.Printable(r.Address), mail.Printable(r.Reply))
 		}
 		if more := m.FailedRecipients - len(m.Recipients); more > 0 {
 			fmt.Fprintf(w, "%s\tand %d more\t\n", message, more)

@@ -10,6 +10,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mailimport"
+	"quorumta/mail"
 )
 
 type importCmd struct {
@@ -115,7 +116,7 @@ func (c *importCmd) sources() (dirs []string, err error) {
 // printResult prints the counts for one directory, and each message that needs attention.
 func (c *importCmd) printResult(s console.Streams, r *mailimport.Result) {
 	if r.InUse {
-		fmt.Fprintf(s.Out, "NOT READ: %s\n", console.OneLine(r.Problems[0]))
+		fmt.Fprintf(s.Out, "NOT READ: %s\n", mail.Printable(r.Problems[0]))
 		return
 	}
 	verb := "imported"
@@ -144,9 +145,9 @@ func (c *importCmd) printResult(s console.Streams, r *mailimport.Result) {
 		}
 	}
 	for _, m := range r.Incomplete {
-		fmt.Fprintf(s.Out, "  INCOMPLETE %s: %s\n", m.ID, console.OneLine(m.Reason))
+		fmt.Fprintf(s.Out, "  INCOMPLETE %s: %s\n", m.ID, mail.Printable(m.Reason))
 	}
 	for _, problem := range r.Problems {
-		fmt.Fprintf(s.Out, "  UNREADABLE: %s\n", console.OneLine(problem))
+		fmt.Fprintf(s.Out, "  UNREADABLE: %s\n", mail.Printable(problem))
 	}
 }

@@ -133,7 +133,7 @@ func printMessages(out io.Writer, messages []api.Message, now time.Time) error {
 		age := now.Sub(m.At.Time).Round(time.Second)
 		for _, r := range m.Recipients {
 			fmt.Fprintf(w, "%s\t%v\t%d\t%s\t%d\t<%s>\t%s\t%s\t%s\n", m.ID, age, m.Size, recipientState(&m, &r, now), tries(&r), m.From, r.Address,
-				console.OneLine(r.Reply), console.OneLine(waitReason(&m, &r, now)))
+				mail.Printable(r.Reply), mail.Printable(waitReason(&m, &r, now)))
 		}
 	}
 	return w.Flush()
@@ -220,7 +220,7 @@ func printMessageHistory(s console.Streams, id mail.MessageID, show *api.Show, n
 		return err
 	}
 	if len(show.History) > 0 && show.History[0].Acceptance != nil && show.History[0].Subject != "" {
-		fmt.Fprintln(s.Out, "subject:", console.OneLine(show.History[0].Subject))
+		fmt.Fprintln(s.Out, "subject:", mail.Printable(show.History[0].Subject))
 	}
 	if len(show.History) > 0 && show.History[0].Acceptance != nil {
 		printOmitted(s.Out, show.History[0].Acceptance)
@@ -229,7 +229,7 @@ func printMessageHistory(s console.Streams, id mail.MessageID, show *api.Show, n
 	printNotification(s, show)
 	w := console.NewTable(s.Out, 0)
 	for _, e := range show.History {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.At.Format(time.RFC3339), e.Event, e.Recipient, e.Node, console.OneLine(formatEventDetails(e)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.At.Format(time.RFC3339), e.Event, e.Recipient, e.Node, mail.Printable(formatEventDetails(e)))
 	}
 	return w.Flush()
 }

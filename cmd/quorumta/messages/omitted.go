@@ -5,8 +5,8 @@ import (
 	"io"
 	"strings"
 
-	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // printOmitted prints a line for each recipient of a message that was rejected or discarded.
@@ -19,7 +19,7 @@ func printOmitted(w io.Writer, a *api.Acceptance) {
 		if x.Reply != "" {
 			line += ": " + x.Reply
 		}
-		fmt.Fprintln(w, console.OneLine(line))
+		fmt.Fprintln(w, mail.Printable(line))
 	}
 	if a.MoreOmitted > 0 {
 		fmt.Fprintln(w, "further recipients that were rejected or discarded:", a.MoreOmitted)
@@ -38,5 +38,5 @@ func omittedNote(m *api.Found) string {
 	if notes == nil {
 		return ""
 	}
-	return " (" + console.OneLine(strings.Join(notes, ", ")) + ")"
+	return " (" + mail.Printable(strings.Join(notes, ", ")) + ")"
 }

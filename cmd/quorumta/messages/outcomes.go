@@ -8,6 +8,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // printOutcomes prints a table with the final state of each recipient of a completed message.
@@ -22,7 +23,7 @@ func printOutcomes(out io.Writer, recipients []api.RecipientState) error {
 		if r.ReplacedBy != "" {
 			state = "replaced"
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", state, r.Tries, console.OneLine(r.Address), console.OneLine(r.Reply))
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", state, r.Tries, mail.Printable(r.Address), mail.Printable(r.Reply))
 	}
 	return w.Flush()
 }
@@ -31,7 +32,7 @@ func printOutcomes(out io.Writer, recipients []api.RecipientState) error {
 func printOperatorNotes(out io.Writer, show *api.Show) {
 	for i := range show.Recipients {
 		if r := &show.Recipients[i]; r.Note() != "" {
-			fmt.Fprintln(out, console.OneLine("<"+r.Address+"> "+r.Note()))
+			fmt.Fprintln(out, mail.Printable("<"+r.Address+"> "+r.Note()))
 		}
 	}
 	printResends(out, "resent", show.Resends)
@@ -41,7 +42,7 @@ func printOperatorNotes(out io.Writer, show *api.Show) {
 func printResends(out io.Writer, label string, resends []api.Resend) {
 	for i := range resends {
 		r := &resends[i]
-		fmt.Fprintln(out, console.OneLine(fmt.Sprintf("%s by %s at %s as %s: %s", label, r.By, formatTime(&r.At), r.ID, r.Describe())))
+		fmt.Fprintln(out, mail.Printable(fmt.Sprintf("%s by %s at %s as %s: %s", label, r.By, formatTime(&r.At), r.ID, r.Describe())))
 	}
 }
 
@@ -52,7 +53,7 @@ func printNotification(s console.Streams, show *api.Show) {
 		return
 	}
 	for _, b := range n.Bounces {
-		fmt.Fprintln(s.Out, "bounce:", b.ID, console.OneLine(describeBounce(b)))
+		fmt.Fprintln(s.Out, "bounce:", b.ID, mail.Printable(describeBounce(b)))
 	}
 	switch {
 	case n.Incomplete:

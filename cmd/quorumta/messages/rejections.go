@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // maxExtraRejections is the maximum number of rejections listed alongside messages.
@@ -99,7 +100,7 @@ func printRejectionTable(out io.Writer, heading string, list []api.Rejection, no
 		}
 		fmt.Fprintf(w, "%s\t%d", formatShortTime(r.At.Local(), now), r.Count)
 		for _, text := range []string{strings.TrimSpace(r.Client + " " + cmp.Or(r.Login, r.ClientName, r.Helo)), r.From, to, r.Rule, cmp.Or(r.Reply, r.QueueID)} {
-			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
+			fmt.Fprint(w, "\t", mail.Printable(cmp.Or(text, "-")))
 		}
 		fmt.Fprintln(w)
 	}

@@ -101,13 +101,13 @@ func (c *resendCmd) resendOne(ctx context.Context, s console.Streams, args *acti
 			printResends(s.Err, "warning: it was already resent", resent.Earlier)
 		}
 		for _, line := range resent.Notes() {
-			fmt.Fprintln(s.Err, console.OneLine(line))
+			fmt.Fprintln(s.Err, mail.Printable(line))
 		}
 		return resent, nil
 	}
 	return console.Query(ctx, &c.Target, s, resend, func(resent *api.Resent) error {
 		if c.DryRun {
-			_, err := fmt.Fprintf(s.Out, "resend would queue %s again for %s (dry run)\n", q.ID, console.OneLine(strings.Join(resent.To, ", ")))
+			_, err := fmt.Fprintf(s.Out, "resend would queue %s again for %s (dry run)\n", q.ID, mail.Printable(strings.Join(resent.To, ", ")))
 			return err
 		}
 		_, err := fmt.Fprintf(s.Out, "resend: %s was queued again as %s\n", q.ID, resent.ID)

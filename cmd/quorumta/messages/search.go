@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 	"quorumta/queue/search/words"
 )
 
@@ -192,7 +193,7 @@ func printFound(out io.Writer, messages []api.Found, now time.Time) error {
 		if m.Next != nil && m.Next.After(now) {
 			state += ", next at " + formatShortTime(m.Next.Local(), now)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t<%s>\t%s\t%s\t%s\n", m.ID, formatShortTime(m.At.Local(), now), state, m.From, to+omittedNote(m), console.OneLine(m.Subject), console.OneLine(m.Reply))
+		fmt.Fprintf(w, "%s\t%s\t%s\t<%s>\t%s\t%s\t%s\n", m.ID, formatShortTime(m.At.Local(), now), state, m.From, to+omittedNote(m), mail.Printable(m.Subject), mail.Printable(m.Reply))
 	}
 	return w.Flush()
 }

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // Top implements "quorumta top", which ranks senders or destinations.
@@ -48,7 +49,7 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 	fmt.Fprintln(w, strings.ToUpper(c.By)+"\tMESSAGES\tRECIPIENTS\tBYTES\tREFUSED\tDELIVERED\tDEFERRED\tFAILED\tBOUNCES\tCOMPLAINTS\tMEDIAN TIME")
 	for _, r := range top.Rows {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n",
-			console.OneLine(r.Name), r.Messages, r.Recipients, r.Bytes, r.Refused, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, formatLatencyClass(r.MedianMS))
+			mail.Printable(r.Name), r.Messages, r.Recipients, r.Bytes, r.Refused, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, formatLatencyClass(r.MedianMS))
 	}
 	if top.Partial {
 		defer fmt.Fprintln(s.Err, "there were too many distinct names to track them all, so small counts may be too low")

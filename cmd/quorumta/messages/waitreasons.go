@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/explain"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // waitDescriptions maps the API's wait reasons to readable text.
@@ -78,7 +78,7 @@ func printWaits(out io.Writer, m *api.Message) error {
 			if i > 0 {
 				begin = "    "
 			}
-			if _, err := fmt.Fprintln(out, begin+console.OneLine(line)); err != nil {
+			if _, err := fmt.Fprintln(out, begin+mail.Printable(line)); err != nil {
 				return err
 			}
 		}

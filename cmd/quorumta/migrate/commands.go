@@ -15,6 +15,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/route/nexthop"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim"
 	"quorumta/internal/migrate/postfix"
@@ -143,7 +144,7 @@ func (o *output) nodeDir() string {
 }
 
 // localListener returns the listener of f for the sendmail command, or nil.
-func localListener(f *config.File) *config.Listener {
+func localListener(f *config.File) *value.Listener {
 	for i := range f.Listeners {
 		if l := &f.Listeners[i]; l.Local() && l.Submission != nil {
 			return l

@@ -321,7 +321,7 @@ func verdict(differs, incomplete bool, exception string, leftOut []string) strin
 
 // print writes the group and its example as readable text.
 func (g *group) print(b *strings.Builder) {
-	fmt.Fprintf(b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, console.OneLine(g.Was), console.OneLine(g.Now), g.By, g.File, console.OneLine(g.Line))
+	fmt.Fprintf(b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, mail.Printable(g.Was), mail.Printable(g.Now), g.By, g.File, mail.Printable(g.Line))
 	if g.Like > 0 {
 		fmt.Fprintf(b, "  includes %d similar differences for other hosts or addresses\n", g.Like)
 	}
@@ -329,6 +329,6 @@ func (g *group) print(b *strings.Builder) {
 		fmt.Fprintf(b, "  the result may depend on %s\n", strings.Join(g.Hangs, ", "))
 	}
 	if g.Asked != "" {
-		fmt.Fprintf(b, "  current result from the old mail server: %s\n", console.OneLine(g.Asked))
+		fmt.Fprintf(b, "  current result from the old mail server: %s\n", mail.Printable(g.Asked))
 	}
 }

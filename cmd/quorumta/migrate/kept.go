@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/config/yamledit"
 )
 
@@ -23,7 +24,7 @@ func (m *merge) keepsCertificateSection(key string) bool {
 		return false
 	}
 	if key == "tls" && len(m.imported.sections.only(key)) > 0 {
-		return m.imported.TLS == config.Pair{Cert: m.imported.TLS.Cert, Key: m.imported.TLS.Key}
+		return m.imported.TLS == value.Pair{Cert: m.imported.TLS.Cert, Key: m.imported.TLS.Key}
 	}
 	return len(m.imported.allSections().only(key)) == 0
 }

@@ -15,6 +15,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/migrate/exim"
 	"quorumta/internal/migrate/logs"
 	"quorumta/internal/migrate/postfix"
@@ -126,7 +127,7 @@ func (e *evaluator) evaluateProbe(ctx context.Context, p probe.Probe) (probe.Ans
 	if listener == "" {
 		return probe.Answer{Unknown: "the new configuration has no listener at " + p.Listener}, ""
 	}
-	if p.Login != "" && slices.ContainsFunc(e.file.Listeners, func(l config.Listener) bool { return l.Name == listener && len(l.Logins) == 0 }) {
+	if p.Login != "" && slices.ContainsFunc(e.file.Listeners, func(l value.Listener) bool { return l.Name == listener && len(l.Logins) == 0 }) {
 		return probe.Answer{Reply: "502 5.5.1 AUTH is not offered"}, "listener " + listener
 	}
 	e.message = strings.Join(p.Header(), "\r\n") + "\r\n\r\n"
@@ -153,10 +154,10 @@ func (e *evaluator) evaluateProbe(ctx context.Context, p probe.Probe) (probe.Ans
 // port.
 func (e *evaluator) listenerAt(address string) string {
 	_, port, _ := net.SplitHostPort(address)
-	for _, matches := range []func(config.Listener) bool{
-		func(l config.Listener) bool { return l.Address == address },
-		func(l config.Listener) bool { return strings.HasSuffix(l.Address, ":"+port) },
-		func(l config.Listener) bool {
+	for _, matches := range []func(value.Listener) bool{
+		func(l value.Listener) bool { return l.Address == address },
+		func(l value.Listener) bool { return strings.HasSuffix(l.Address, ":"+port) },
+		func(l value.Listener) bool {
 			return l.Name == "port"+port || servicePorts[l.Name] == ":"+port || l.Name == "smtp" && port == "25"
 		},
 	} {
@@ -273,7 +274,7 @@ func (c *probeComparison) print(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "of %d probes, %d would get the same result\n", c.Probes, c.Same)
 	for _, reason := range slices.Sorted(maps.Keys(c.NotCompared)) {
-		fmt.Fprintf(&b, "%d could not be compared: %s\n", c.NotCompared[reason], console.OneLine(reason))
+		fmt.Fprintf(&b, "%d could not be compared: %s\n", c.NotCompared[reason], mail.Printable(reason))
 	}
 	for _, g := range c.Groups {
 		g.print(&b)

@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/migrate"
 	"quorumta/node/founding/readable"
@@ -117,7 +118,7 @@ func (s *scratch) write(text string) {
 // loadErrors returns the errors that loading text yields.
 func (s *scratch) loadErrors(text string) (list []migrate.ValidationError) {
 	s.write(text)
-	var errs config.Faults
+	var errs diagnostic.Faults
 	if _, err := config.Load(s.path, ""); errors.As(err, &errs) {
 		for _, f := range errs {
 			list = append(list, migrate.ValidationError{Line: f.Line, Message: f.Message, Environment: f.Environment})

@@ -16,6 +16,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/duration"
 	"quorumta/internal/system/reroute"
+	"quorumta/mail"
 )
 
 // Commands holds the subcommands of "quorumta site".
@@ -62,7 +63,7 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	}
 	all.Cluster = api.WithWaitingHops(all.Cluster, all.Waiting)
 	if name != "" && len(all.Suspensions)+len(all.Reroutes)+len(all.Throttles)+len(all.Sites)+len(all.Cluster)+len(all.WarmUps) == 0 {
-		err = fmt.Errorf("this node has no deliveries, suspensions or throttling for %s; run quorumta site list to see the known destinations", console.OneLine(name))
+		err = fmt.Errorf("this node has no deliveries, suspensions or throttling for %s; run quorumta site list to see the known destinations", mail.Printable(name))
 	}
 	if t.JSON {
 		return errors.Join(err, console.PrintJSON(s.Out, all))
@@ -72,21 +73,21 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	}
 	w := console.NewTable(s.Out, 0)
 	for _, o := range all.Suspensions {
-		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), formatUntil(o.Until),
-			console.OneLine(o.Reason), formatAmount(all, all.Waiting.ForSuspension(o)))
+		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s%s\n", o.Subject, mail.Printable(o.Name), mail.Printable(o.By), formatUntil(o.Until),
+			mail.Printable(o.Reason), formatAmount(all, all.Waiting.ForSuspension(o)))
 	}
 	for _, r := range all.Reroutes {
-		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", console.OneLine(r.Domain), console.OneLine(strings.Join(r.Hosts, ", ")), console.OneLine(r.By), formatUntil(r.Until), console.OneLine(r.Reason))
+		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", mail.Printable(r.Domain), mail.Printable(strings.Join(r.Hosts, ", ")), mail.Printable(r.By), formatUntil(r.Until), mail.Printable(r.Reason))
 	}
 	for _, l := range all.Throttles {
-		fmt.Fprintf(w, "throttled\t%s\t%s\n", strings.TrimSpace(formatUntil(l.Until)), console.OneLine(string(l.Details)))
+		fmt.Fprintf(w, "throttled\t%s\t%s\n", strings.TrimSpace(formatUntil(l.Until)), mail.Printable(string(l.Details)))
 	}
 	for _, x := range all.WarmUps {
 		fmt.Fprintf(w, "warm-up %s at %s\t%s\t\n", x.Address, x.Provider, formatWarmUp(x))
 	}
 	printDestinations(w, all, name != "")
 	if all.Waiting != nil && len(all.Waiting.Missing) > 0 {
-		fmt.Fprintln(s.Err, "warning: more mail may be waiting:", console.OneLine(strings.Join(all.Waiting.Missing, "; ")))
+		fmt.Fprintln(s.Err, "warning: more mail may be waiting:", mail.Printable(strings.Join(all.Waiting.Missing, "; ")))
 	}
 	if note := all.Waiting.AgeNote(time.Now()); note != "" {
 		fmt.Fprintln(s.Err, "note:", note)
@@ -112,7 +113,7 @@ func printDestinations(w io.Writer, all *api.Sites, idle bool) {
 		if localSite, ok := local[x.Key]; ok {
 			usage = fmt.Sprintf("%d of %d connections, %s%s", localSite.Connections, localSite.Limit, formatWaiting(all, x), formatRestrictions(localSite))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\n", console.OneLine(x.Key), usage, console.OneLine(formatState(x)))
+		fmt.Fprintf(w, "%s\t%s\t%s\n", mail.Printable(x.Key), usage, mail.Printable(formatState(x)))
 	}
 }
 

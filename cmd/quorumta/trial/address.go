@@ -290,16 +290,16 @@ func printTree(w io.Writer, a *routeResult, indent string) error {
 	}
 	fmt.Fprintf(&b, "%s%s\n", indent, name)
 	for _, r := range a.Rewrites {
-		fmt.Fprintf(&b, "%s  %s\n", indent, console.OneLine(r.String()))
+		fmt.Fprintf(&b, "%s  %s\n", indent, mail.Printable(r.String()))
 	}
 	for _, line := range a.Lines() {
-		fmt.Fprintf(&b, "%s  %s\n", indent, console.OneLine(line))
+		fmt.Fprintf(&b, "%s  %s\n", indent, mail.Printable(line))
 	}
 	switch {
 	case a.Out != nil:
 		a.writeHandling(&b, indent+"    ")
 		for _, line := range a.Out.lines() {
-			fmt.Fprintf(&b, "%s    %s\n", indent, console.OneLine(line))
+			fmt.Fprintf(&b, "%s    %s\n", indent, mail.Printable(line))
 		}
 	case a.Result == "duplicate":
 		fmt.Fprintf(&b, "%s  → duplicate of another recipient\n", indent)
@@ -323,12 +323,12 @@ func (a *routeResult) writeHandling(b *strings.Builder, indent string) {
 		fmt.Fprintf(b, "%sbounces go to <%s>\n", indent, *a.ErrorsTo)
 	}
 	for _, field := range a.HeadersAdd {
-		fmt.Fprintf(b, "%sadds %s\n", indent, console.OneLine(field))
+		fmt.Fprintf(b, "%sadds %s\n", indent, mail.Printable(field))
 	}
 	for _, name := range a.HeadersRemove {
 		fmt.Fprintf(b, "%sremoves %s\n", indent, name)
 	}
 	if a.Data != "" {
-		fmt.Fprintf(b, "%sdata %s\n", indent, console.OneLine(a.Data))
+		fmt.Fprintf(b, "%sdata %s\n", indent, mail.Printable(a.Data))
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // alertCmd implements "quorumta test alert".
@@ -53,7 +54,7 @@ func printAlertTest(w io.Writer, t *api.AlertTest) error {
 		if r.Error != "" {
 			result += ": " + r.Error
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\n", r.Node, console.OneLine(channel), console.OneLine(result))
+		fmt.Fprintf(table, "%s\t%s\t%s\n", r.Node, mail.Printable(channel), mail.Printable(result))
 	}
 	return table.Flush()
 }

@@ -74,7 +74,7 @@ func (c *deliveryCmd) Run(ctx context.Context, s console.Streams) error {
 		if m.ID != "" {
 			c.follow(ctx, client, m, text)
 		}
-		fmt.Fprintln(text, console.OneLine(summarizeMessage(m)))
+		fmt.Fprintln(text, mail.Printable(summarizeMessage(m)))
 		report.Result = resultWithMessage(report)
 	}
 	if c.JSON {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // hopTable holds the steps of one hop, by node.
@@ -27,7 +27,7 @@ func formatDeliveryTest(r *api.DeliveryTest) string {
 	for _, n := range r.Nodes {
 		nodes[n.Result] = append(nodes[n.Result], n.Node)
 		if n.Error != "" {
-			fmt.Fprintf(&b, "%s: %s\n", n.Node, console.OneLine(n.Error))
+			fmt.Fprintf(&b, "%s: %s\n", n.Node, mail.Printable(n.Error))
 		}
 	}
 	var parts []string
@@ -64,7 +64,7 @@ func groupByHop(nodes []api.NodeTest) (tables []hopTable) {
 
 // write writes a row for each stage that a node has reached. Details that differ between nodes get a line each.
 func (t hopTable) write(b *strings.Builder, nodes []api.NodeTest) {
-	fmt.Fprintln(b, console.OneLine(t.title))
+	fmt.Fprintln(b, mail.Printable(t.title))
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(w, "STEP\t")
 	for _, n := range nodes {
@@ -92,7 +92,7 @@ func (t hopTable) write(b *strings.Builder, nodes []api.NodeTest) {
 			if len(details) > 1 {
 				detail = strings.Join(reporters[detail], ", ") + ": " + detail
 			}
-			fmt.Fprintln(w, cells+console.OneLine(detail))
+			fmt.Fprintln(w, cells+mail.Printable(detail))
 			cells = strings.Repeat("\t", 1+len(nodes))
 		}
 	}
@@ -112,7 +112,7 @@ func formatEvent(e api.Event) string {
 	if a := e.AttemptDetails; a != nil && a.Reply != "" {
 		line += ": " + a.Reply
 	}
-	return "  " + console.OneLine(line)
+	return "  " + mail.Printable(line)
 }
 
 // summarizeMessage returns a sentence about the result of the test message.

@@ -11,6 +11,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/system/errmark"
+	"quorumta/mail"
 )
 
 // domainCmd implements "quorumta test domain". It needs a running node, because only the nodes know their
@@ -48,7 +49,7 @@ func (c *domainCmd) Run(ctx context.Context, s console.Streams) error {
 func printDomainReport(w io.Writer, r *api.DomainReport) error {
 	var b strings.Builder
 	line := func(result api.DomainResult, check, text string) {
-		fmt.Fprintf(&b, "%-8s %-8s %s\n", result, check, console.OneLine(text))
+		fmt.Fprintf(&b, "%-8s %-8s %s\n", result, check, mail.Printable(text))
 	}
 	for _, f := range r.Findings {
 		if len(f.Nodes) > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/delivery/limit"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 // These patterns match a string in a condition, and the variables that a site rule takes from the first message.
@@ -21,7 +22,7 @@ var (
 // chooses the rule for the first message that it routes there, which may have another domain or router.
 func limitCaveat(f *config.File, rule string, dest limit.Destination) string {
 	own := slices.IndexFunc(f.Routers, func(r config.Router) bool { return r.Name == dest.Router })
-	chosen := slices.IndexFunc(f.Sites, func(s config.Site) bool { return s.Name == rule })
+	chosen := slices.IndexFunc(f.Sites, func(s value.Site) bool { return s.Name == rule })
 	if own < 0 || chosen < 0 {
 		return ""
 	}

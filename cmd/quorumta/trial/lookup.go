@@ -10,6 +10,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
 	"quorumta/internal/policy/table"
+	"quorumta/mail"
 	"quorumta/node/rules"
 )
 
@@ -87,7 +88,7 @@ func (a *lookupResult) print(w io.Writer) error {
 	if a.Line > 0 {
 		location = fmt.Sprintf(", %s:%d", a.File, a.Line)
 	}
-	_, err := fmt.Fprintf(w, "%s\n  matched key %s%s\n", console.OneLine(a.Text), console.OneLine(a.Key), location)
+	_, err := fmt.Fprintf(w, "%s\n  matched key %s%s\n", mail.Printable(a.Text), mail.Printable(a.Key), location)
 	return err
 }
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 )
 
 const file = `node: n1
@@ -219,7 +219,7 @@ func TestRetryRejectsInvalidInput(t *testing.T) {
 		}
 	}
 	broken := writeConfig(t, strings.Replace(strings.Replace(file, "F 1h 5m", "F 1h", 1), "lost_connection", "lost_conection", 1))
-	var errs config.Faults
+	var errs diagnostic.Faults
 	c := retryCmd{Address: "a@b.example", Error: "*", Config: broken}
 	err := c.Run(console.Streams{Out: &bytes.Buffer{}, Err: &bytes.Buffer{}})
 	if !errors.As(err, &errs) || len(errs) != 2 || errs[0].Line != 9 || errs[1].Line != 10 {

@@ -18,7 +18,7 @@ const maxSessions = 4096
 // errUnknownSession means that the helper has restarted, or has given up waiting for the leader.
 var errUnknownSession = errors.New("the delegated delivery has already ended on this node")
 
-// Replica is a *queue.Leader. Package site imports this package, which therefore must not depend on the queue.
+// Replica is a *office.Leader. Package site imports this package, which therefore must not depend on the queue.
 type Replica interface {
 	// LacksKey reports whether this node cannot decrypt the message.
 	LacksKey(*event.Accepted) bool

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -20,15 +20,15 @@ func parseAddress(s string) (mail.Address, error) {
 	case at < 0:
 		return parseLocalPart(spec)
 	case at == 0:
-		a, err := policy.ParseAddress("x" + spec)
+		a, err := taint.ParseAddress("x" + spec)
 		return mail.Address{Domain: a.Domain}, err
 	}
-	return policy.ParseAddress(spec)
+	return taint.ParseAddress(spec)
 }
 
 // parseLocalPart parses an address that has no domain.
 func parseLocalPart(local string) (mail.Address, error) {
-	a, err := policy.ParseAddress(local + "@unqualified.invalid")
+	a, err := taint.ParseAddress(local + "@unqualified.invalid")
 	if err == nil && a.Local == "" {
 		err = errors.New("the local part of the address is empty")
 	}

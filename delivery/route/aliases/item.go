@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -56,7 +56,7 @@ type SyntaxError struct {
 
 // Error returns the offending item and the cause.
 func (m *SyntaxError) Error() string {
-	return fmt.Sprintf("%q: %v", shorten(policy.Plain(m.Item)), m.Err)
+	return fmt.Sprintf("%q: %v", shorten(taint.Plain(m.Item)), m.Err)
 }
 
 // Unwrap returns the cause.
@@ -151,7 +151,7 @@ func (p *listParser) parse(list string, line int) error {
 
 // explainError returns the cause of err if the invalid item has a comment or semicolons, and otherwise err.
 func explainError(item string, err error) error {
-	if errors.Is(err, policy.ErrPath) || policy.IsTainted(item) || strings.IndexByte(`|/:`, item[0]) >= 0 {
+	if errors.Is(err, taint.ErrPath) || taint.IsTainted(item) || strings.IndexByte(`|/:`, item[0]) >= 0 {
 		return err
 	}
 	bare := quotedText.ReplaceAllString(item, `""`)
@@ -183,7 +183,7 @@ func cleanReplyText(text string) string {
 			return ' '
 		}
 		return r
-	}, policy.Plain(text)))
+	}, taint.Plain(text)))
 }
 
 // skipSeparators removes leading separators and comments from s.
@@ -329,9 +329,9 @@ func parseNonAddress(s string) (Item, error) {
 		if text == "" {
 			return Item{}, errors.New("missing command after |")
 		}
-		return Item{Kind: Command, Text: policy.Command(text)}, nil
+		return Item{Kind: Command, Text: taint.Command(text)}, nil
 	case '/':
-		path, err := policy.Path(s)
+		path, err := taint.Path(s)
 		return Item{Kind: File, Text: path}, err
 	}
 	kind, text, ok := cutDirective(s)
@@ -346,7 +346,7 @@ func parseNonAddress(s string) (Item, error) {
 		if !strings.HasPrefix(text, "/") {
 			return Item{}, errors.New("expected an absolute path in the :include: directive")
 		}
-		path, err := policy.Path(text)
+		path, err := taint.Path(text)
 		return Item{Kind: Include, Text: path}, err
 	case kind == Blackhole && text != "":
 		return Item{}, errors.New("unexpected text after :blackhole:, which takes no argument")

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/internal/system/services"
 	"quorumta/mail"
 )
@@ -52,16 +52,16 @@ func Parse(text string) (Hop, error) {
 		hosts, err := parseHosts(text)
 		return Hop{Hosts: hosts}, err
 	}
-	if policy.IsTainted(transport) {
+	if taint.IsTainted(transport) {
 		return Hop{}, ErrForeign
 	}
 	h := Hop{Transport: strings.ToLower(transport)}
 	switch h.Transport {
 	case "error":
-		h.Reply = Refusal(policy.Plain(rest), badDomain)
+		h.Reply = Refusal(taint.Plain(rest), badDomain)
 		return h, nil
 	case "retry":
-		h.Reply = parseRetry(policy.Plain(rest))
+		h.Reply = parseRetry(taint.Plain(rest))
 		return h, nil
 	case "discard":
 		return h, nil
@@ -117,7 +117,7 @@ func parseHost(item string) (h Host, rest string, err error) {
 		var closed bool
 		name, after, closed = strings.Cut(item[1:], "]")
 		if !closed {
-			return h, "", fmt.Errorf("host %q: missing closing bracket", policy.Plain(item))
+			return h, "", fmt.Errorf("host %q: missing closing bracket", taint.Plain(item))
 		}
 		if len(name) > 5 && strings.EqualFold(name[:5], "ipv6:") {
 			name = name[5:]
@@ -125,20 +125,20 @@ func parseHost(item string) (h Host, rest string, err error) {
 		h.MX = false
 		after, colon = strings.CutPrefix(after, ":")
 		if !colon && after != "" {
-			return h, "", fmt.Errorf("host %q: expected a colon and a port after the bracket", policy.Plain(item))
+			return h, "", fmt.Errorf("host %q: expected a colon and a port after the bracket", taint.Plain(item))
 		}
 	}
-	if policy.IsTainted(name) {
-		return h, "", fmt.Errorf("host %q: %w", policy.Plain(name), ErrForeign)
+	if taint.IsTainted(name) {
+		return h, "", fmt.Errorf("host %q: %w", taint.Plain(name), ErrForeign)
 	}
 	h.Name = strings.TrimSuffix(name, "/mx")
 	if h.Name == "" {
-		return h, "", fmt.Errorf("host %q: missing host name", policy.Plain(item))
+		return h, "", fmt.Errorf("host %q: missing host name", taint.Plain(item))
 	}
 	if _, err := netip.ParseAddr(h.Name); err == nil {
 		h.MX = false
 	} else if err := checkName(h.Name); err != nil {
-		return h, "", fmt.Errorf("host %q: %w", policy.Plain(item), err)
+		return h, "", fmt.Errorf("host %q: %w", taint.Plain(item), err)
 	}
 	if !colon {
 		return h, "", nil
@@ -150,7 +150,7 @@ func parseHost(item string) (h Host, rest string, err error) {
 	}
 	h.Port, err = parsePort(port)
 	if err != nil {
-		err = fmt.Errorf("host %q: %w", policy.Plain(item), err)
+		err = fmt.Errorf("host %q: %w", taint.Plain(item), err)
 	}
 	return h, rest, err
 }
@@ -158,7 +158,7 @@ func parseHost(item string) (h Host, rest string, err error) {
 // checkName returns an error if name, which is not an IP address, cannot be a host name either. The last label of
 // a host name is never numeric (RFC 1123, section 2.1).
 func checkName(name string) error {
-	name = strings.TrimSuffix(policy.Plain(name), ".")
+	name = strings.TrimSuffix(taint.Plain(name), ".")
 	switch {
 	case isDigits(name):
 		return errors.New("a number is not a host; write a port after a colon, as in [192.0.2.1]:2525")
@@ -175,7 +175,7 @@ func checkName(name string) error {
 // parsePort parses a port number or, unless it is untrusted, a service name.
 func parsePort(text string) (uint16, error) {
 	n, err := strconv.ParseUint(text, 10, 16)
-	if err != nil && text != "" && !isDigits(text) && !policy.IsTainted(text) {
+	if err != nil && text != "" && !isDigits(text) && !taint.IsTainted(text) {
 		var named int
 		named, err = services.LookupPort(text)
 		n = uint64(named)

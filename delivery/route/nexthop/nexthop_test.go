@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 )
 
 func TestParseAcceptsTransportTableSyntax(t *testing.T) {
@@ -50,10 +50,10 @@ func TestParseAcceptsTransportTableSyntax(t *testing.T) {
 		"smtp:[a.example]:x": "error: a port from 1",
 
 		// Untrusted input may only form part of a host name.
-		policy.Mark("smtp:[10.0.0.1]:25"):            "error: the value taken from the message",
-		"smtp:[" + policy.Mark("a.example,b") + "]":  "error: the value taken from the message",
-		"[mail." + policy.Mark("corp.example") + "]": "mail.corp.example:0",
-		policy.Mark("error:5.7.1") + " x":            "error: the value taken from the message",
+		taint.Mark("smtp:[10.0.0.1]:25"):            "error: the value taken from the message",
+		"smtp:[" + taint.Mark("a.example,b") + "]":  "error: the value taken from the message",
+		"[mail." + taint.Mark("corp.example") + "]": "mail.corp.example:0",
+		taint.Mark("error:5.7.1") + " x":            "error: the value taken from the message",
 	}
 	for text, want := range tests {
 		got, err := Parse(text)

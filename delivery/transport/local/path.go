@@ -9,6 +9,7 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -41,7 +42,7 @@ func MailboxPath(path *policy.Text, m *transport.Message, i int) (string, error)
 
 // parsePath validates a path from an expression or alias, which must be clean and absolute.
 func parsePath(marked string) (string, error) {
-	text, err := policy.Path(marked)
+	text, err := taint.Path(marked)
 	if err != nil {
 		return "", ErrAddress
 	}

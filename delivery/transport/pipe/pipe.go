@@ -18,6 +18,7 @@ import (
 	"quorumta/delivery/transport/local"
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -214,7 +215,7 @@ func (c *conn) commandLine(f *policy.Facts) ([]string, error) {
 // aliasCommandLine splits the command that an alias names. A router may have inserted untrusted addresses into
 // it, so it rejects those that would look like options.
 func (c *conn) aliasCommandLine(f *policy.Facts) ([]string, error) {
-	line, err := splitCommand(policy.Command(f.Data))
+	line, err := splitCommand(taint.Command(f.Data))
 	if err != nil || c.o.Dashes {
 		return line, err
 	}

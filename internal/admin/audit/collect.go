@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"quorumta/internal/system/rpc"
-	"quorumta/queue/call"
 	"quorumta/queue/event"
 )
 
@@ -15,7 +14,7 @@ import (
 const callCollect rpc.Method[[]uint64, []Record] = "audit.collect"
 
 // Handlers returns the RPCs that other nodes call.
-func (t *Trail) Handlers() map[string]call.Handler {
+func (t *Trail) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
 	callCollect.Handle(handlers, t.serveCollect)
 	return handlers

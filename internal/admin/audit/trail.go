@@ -10,7 +10,6 @@ import (
 
 	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/call"
-	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -111,7 +110,7 @@ func (t *Trail) Add(ctx context.Context, r Record) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitWait)
 	defer cancel()
 	for e != nil {
-		if t.replicate(ctx); t.outbox.isReplicated(e) || !clock.Pause(ctx, retryPause) {
+		if t.replicate(ctx); t.outbox.isReplicated(e) || !ctxtime.Sleep(ctx, retryPause) {
 			return
 		}
 	}
@@ -157,7 +156,7 @@ func (t *Trail) save(rewrite bool) {
 func (t *Trail) Run(ctx context.Context) error {
 	var upkeep sync.WaitGroup
 	upkeep.Go(func() {
-		for ok := true; ok; ok = clock.Pause(ctx, upkeepInterval) {
+		for ok := true; ok; ok = ctxtime.Sleep(ctx, upkeepInterval) {
 			t.outbox.forgetEndedGroups()
 			t.save(true)
 			t.maintain(ctx)

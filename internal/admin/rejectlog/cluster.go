@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"quorumta/internal/system/rpc"
-	"quorumta/queue/call"
 	"quorumta/queue/search/words"
 )
 
@@ -24,7 +23,7 @@ const (
 )
 
 // Handlers returns the RPC handlers, by method name, that serve searches from other nodes.
-func (l *Log) Handlers() map[string]call.Handler {
+func (l *Log) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
 	l.method().Handle(handlers, l.searchLocal)
 	return handlers

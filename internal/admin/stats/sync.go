@@ -8,7 +8,6 @@ import (
 
 	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
-	"quorumta/queue/call"
 )
 
 // The RPCs that list a node's buckets with their weights, and that fetch buckets.
@@ -29,7 +28,7 @@ const (
 )
 
 // Handlers returns the RPC handlers, by method name, that serve buckets to other nodes.
-func (c *Collector) Handlers() map[string]call.Handler {
+func (c *Collector) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
 	callWeights.Handle(handlers, func(ctx context.Context, from int64) (map[bucketID]uint64, error) {
 		if err := c.waitLoaded(ctx); err != nil {

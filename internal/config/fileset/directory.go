@@ -16,6 +16,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/textfile"
 )
 
@@ -209,7 +210,7 @@ func (d *Directory) addNeed(n config.Need) error {
 func (d *Directory) isLoginTable(n config.Need) bool {
 	for i, l := range d.config.Lookups {
 		if n.Key == fmt.Sprintf("lookups[%d].file", i) {
-			return slices.ContainsFunc(d.config.Logins, func(login config.Login) bool { return strings.Contains(login.Password, "lookups."+l.Name+".") })
+			return slices.ContainsFunc(d.config.Logins, func(login value.Login) bool { return strings.Contains(login.Password, "lookups."+l.Name+".") })
 		}
 	}
 	return false

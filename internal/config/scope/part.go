@@ -134,6 +134,3 @@ func Merge(node, shared Part, source string) (text []byte, line int) {
 	text = slices.Concat(node.Beside(shared).written, []byte(portable.MergeCommentPrefix+source+"\n"))
 	return append(text, shared.written...), bytes.Count(text, []byte("\n")) + 1
 }
-
-// RenamedKeys returns the paths of the keys that were given their legacy names when a part's Text was encoded.
-func RenamedKeys(text []byte) []string { return portable.RenamedKeys(text) }

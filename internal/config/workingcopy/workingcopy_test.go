@@ -14,6 +14,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/value"
 )
 
 const ownText = "node: n1\ntls: {cert: mx.pem, key: mx.key}\n"
@@ -219,7 +220,7 @@ func TestSharedSections(t *testing.T) {
 			n.must(n.Install(Version{Shared: shared, Source: "a test"}))
 			f, err := config.Decode([]byte(n.read(fileset.MainFile)), n.path, config.Options{})
 			n.must(err)
-			if f.Digest() != shared.Digest || !slices.EqualFunc(f.Listeners, want, func(l config.Listener, name string) bool { return l.Name == name }) {
+			if f.Digest() != shared.Digest || !slices.EqualFunc(f.Listeners, want, func(l value.Listener, name string) bool { return l.Name == name }) {
 				t.Errorf("the node has the listeners %+v, want %q, from\n%s", f.Listeners, want, n.read(fileset.MainFile))
 			}
 		}

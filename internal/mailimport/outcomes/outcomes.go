@@ -11,6 +11,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // Actor is recorded on the events that an import adds to a message.
@@ -73,7 +74,7 @@ func Merge(m *state.Message, events []event.Event) []event.Event {
 		}
 		switch {
 		case other.removed, counterpart != nil && counterpart.complete():
-			m.Recipients[n].Close(state.Removed)
+			m.Recipients[n].Close(roster.Removed)
 			drop = append(drop, uint32(n))
 		case counterpart != nil && !x.hasChildren[n]:
 			x.expand(n, counterpart)
@@ -114,7 +115,7 @@ func (x *merger) match(n int) {
 
 // appendRecipient adds a pending recipient to m. parent is 1 + the index of the one that it replaces, or 0.
 func (x *merger) appendRecipient(r mail.Recipient, item string, parent uint32) {
-	x.m.Recipients = append(x.m.Recipients, state.Recipient{Recipient: r, Origin: state.Origin{Parent: parent, Item: item}})
+	x.m.Recipients = append(x.m.Recipients, roster.Recipient{Recipient: r, Origin: roster.Origin{Parent: parent, Item: item}})
 	x.match(len(x.m.Recipients) - 1)
 }
 
@@ -134,7 +135,7 @@ func (x *merger) add(parent uint32, added []*node) {
 // expand repeats the expansion or replacement of a recipient, if it had one, so that those of the resulting
 // recipients that have completed can be dropped.
 func (x *merger) expand(n int, counterpart *node) {
-	if x.m.Recipients[n].Phase != state.Pending {
+	if x.m.Recipients[n].Phase != roster.Pending {
 		return
 	}
 	for _, e := range counterpart.expansions {
@@ -146,11 +147,11 @@ func (x *merger) expand(n int, counterpart *node) {
 			x.appendRecipient(child.Recipient, child.Item, uint32(n)+1)
 		}
 		if !e.More {
-			x.m.Recipients[n].Close(state.Expanded)
+			x.m.Recipients[n].Close(roster.Expanded)
 		}
 	}
 	if replacements := counterpart.unmatched(); len(replacements) > 0 {
 		x.add(uint32(n)+1, replacements)
-		x.m.Recipients[n].Close(state.Expanded)
+		x.m.Recipients[n].Close(roster.Expanded)
 	}
 }

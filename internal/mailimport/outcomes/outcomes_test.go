@@ -11,6 +11,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/memory"
+	"quorumta/queue/state/roster"
 )
 
 var (
@@ -102,7 +103,7 @@ func TestMergeLeavesWhatEveryCopyOwes(t *testing.T) {
 			if changes := Merge(m, Of(history, nil)); changes != nil {
 				apply(t, ours, changes...)
 			}
-			queued := slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.IsQueued() })
+			queued := slices.ContainsFunc(m.Recipients, func(r roster.Recipient) bool { return r.Phase.IsQueued() })
 			if queued != (len(want) > 0) {
 				t.Fatalf("seed %d: queued = %t, but %v are owed the message", seed, queued, want)
 			}

@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 )
 
@@ -227,7 +228,7 @@ func (r *Rule) apply(f *policy.AddressFacts, in Place, utf8 bool) (Step, bool, e
 		step.Address, err = toASCII(step.Address)
 	}
 	if err != nil {
-		err = fmt.Errorf("invalid result %q: %w", policy.Plain(text), err)
+		err = fmt.Errorf("invalid result %q: %w", taint.Plain(text), err)
 	}
 	return step, true, err
 }
@@ -238,7 +239,7 @@ var errNoDomain = errors.New("the address has no domain")
 // parseResult parses a rule's result, which must have a domain. Expressions see local-parts unquoted, and
 // taint markers keep their special characters from being parsed as syntax.
 func parseResult(text string) (mail.Address, error) {
-	a, err := policy.ParseAddress(text)
+	a, err := taint.ParseAddress(text)
 	if err == nil && a.Domain == "" {
 		err = errNoDomain
 	}
@@ -255,8 +256,8 @@ func parseMailbox(text string) (mail.Address, *string, error) {
 		return mail.Address{}, nil, err
 	}
 	at := strings.LastIndexByte(m.Address, '@')
-	a := mail.Address{Local: policy.Plain(m.Address[:max(at, 0)]), Domain: policy.Plain(m.Address[at+1:])}
-	m.Name, m.Address = policy.Plain(m.Name), a.Local+"@"+a.Domain
+	a := mail.Address{Local: taint.Plain(m.Address[:max(at, 0)]), Domain: taint.Plain(m.Address[at+1:])}
+	m.Name, m.Address = taint.Plain(m.Name), a.Local+"@"+a.Domain
 	switch {
 	case strings.ContainsFunc(m.Name, unicode.IsControl):
 		return a, nil, errors.New("the display name contains control characters")

@@ -7,15 +7,14 @@ import (
 	"quorumta/mail"
 )
 
-// markerBase is the first marker. There is one marker for each ASCII character.
-const markerBase = mail.TaintBase
-
 // specialChars lists the printable ASCII characters that have a meaning to some parser. A dot is special only
 // where it could lead out of a directory.
 const specialChars = ` "#'(),/:;<>@[\]|`
 
 // Mark replaces special and control characters with markers, including a dot at the start or after another
 // dot. Markers already in text become U+FFFD.
+//
+// Code that combines untrusted input with an administrator's text, as a table does for $1, must call it on the input.
 func Mark(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r == '.' || r < ' ' || r >= 0x7f || strings.ContainsRune(specialChars, r) }) {
 		return text
@@ -26,8 +25,8 @@ func Mark(text string) string {
 		last = r
 		switch {
 		case r < ' ', r == 0x7f, strings.ContainsRune(specialChars, r), r == '.' && before == '.':
-			return markerBase + r
-		case isMarker(r):
+			return mail.TaintBase + r
+		case mail.IsTaintMarker(r):
 			return '\uFFFD'
 		}
 		return r
@@ -62,16 +61,14 @@ func MarkAddress(text string) string {
 	return b.String() + domain
 }
 
-func isMarker(r rune) bool { return mail.IsTaintMarker(r) }
-
 // OneLine replaces each line break and control character, marked or not, with a space.
 func OneLine(text string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case isControl(r):
 			return ' '
-		case isMarker(r) && isControl(r-markerBase):
-			return markerBase + ' '
+		case mail.IsTaintMarker(r) && isControl(r-mail.TaintBase):
+			return mail.TaintBase + ' '
 		}
 		return r
 	}, text)
@@ -82,7 +79,7 @@ func isControl(r rune) bool {
 }
 
 // IsTainted reports whether text contains taint markers.
-func IsTainted(text string) bool { return strings.ContainsFunc(text, isMarker) }
+func IsTainted(text string) bool { return strings.ContainsFunc(text, mail.IsTaintMarker) }
 
 // Plain returns text with each marker replaced by its original character.
 func Plain(text string) string {
@@ -117,7 +114,7 @@ func ParseAddress(text string) (mail.Address, error) {
 	}
 	// The administrator's part must be valid on its own.
 	written := strings.Map(func(r rune) rune {
-		if isMarker(r) {
+		if mail.IsTaintMarker(r) {
 			return 'x'
 		}
 		return r
@@ -152,7 +149,7 @@ var ErrPath = errors.New("a value taken from the message is not safe to use as a
 // Path converts text with markers to a file path. It returns ErrPath for a tainted slash or control character,
 // or a tainted component that consists of dots.
 func Path(text string) (string, error) {
-	if strings.ContainsFunc(text, func(r rune) bool { return r == markerBase+'/' || r >= markerBase && r < markerBase+' ' }) {
+	if strings.ContainsFunc(text, func(r rune) bool { return r == mail.TaintBase+'/' || r >= mail.TaintBase && r < mail.TaintBase+' ' }) {
 		return "", ErrPath
 	}
 	for part := range strings.SplitSeq(text, "/") {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"quorumta/mail"
 )
 
 // Dovecot is a backend that uses Dovecot's auth service through its client protocol (doc.dovecot.org, "Dovecot
@@ -52,7 +54,7 @@ func (d *Dovecot) Close() error {
 // ignore part of it, so the account name is probed.
 func (d *Dovecot) Check(ctx context.Context, a Attempt) (Result, error) {
 	x, err := d.verify(ctx, a)
-	if err == nil && x.Login != "" && Fold(x.Login) == Fold(a.Login) {
+	if err == nil && x.Login != "" && mail.FoldLogin(x.Login) == mail.FoldLogin(a.Login) {
 		x, err = d.resolveAccount(ctx, a, x.Login, d.verify)
 	}
 	return x, err

@@ -182,7 +182,7 @@ func (l *Logins) Certified(names []string, name string) (login string) {
 	all := *l.sources.Load()
 	for _, n := range names {
 		if s := all[n]; s != nil && s.Backend == Backend(Certificate{}) {
-			login = Fold(name)
+			login = mail.FoldLogin(name)
 			l.records.add(login, authRecord{source: s.Name, since: time.Now()})
 			return login
 		}
@@ -226,7 +226,7 @@ func (s *Source) verify(ctx context.Context, a Attempt) sourceResult {
 	x.duration = time.Since(start)
 	switch {
 	case x.err == nil:
-		x.Login = Fold(x.Login)
+		x.Login = mail.FoldLogin(x.Login)
 		s.failed.Store(0)
 	case ctx.Err() == nil:
 		x.Result, x.err = Result{}, fmt.Errorf("authentication backend %s: %w", s.Name, x.err)
@@ -302,7 +302,7 @@ func (s *Source) allowsSender(ctx context.Context, login string, a mail.Address,
 	defer cancel()
 	text, err := s.Senders(ctx, login, a)
 	return slices.ContainsFunc(strings.FieldsFunc(text, isSeparator), func(name string) bool {
-		name = Fold(name)
+		name = mail.FoldLogin(name)
 		local, _, _ := strings.Cut(name, "@")
 		return name == login || name == by.account || by.ignoresDomain && local == by.account
 	}), err

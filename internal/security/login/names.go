@@ -5,12 +5,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"quorumta/mail"
 )
-
-// Fold returns the normalized form in which login names are compared.
-func Fold(name string) string { return mail.FoldLogin(name) }
 
 const (
 	// probeDomain and probeDetail are a domain and an address extension that no real login has.

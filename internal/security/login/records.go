@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"quorumta/mail"
 )
 
 const (
@@ -88,7 +90,7 @@ func (r *authRecords) find(login string, names []string) []authRecord {
 // recordSuccess records that a source accepted the credentials and returns the login. That is the normalized
 // name that the client sent, unless the source is exact or mapped it to a different account.
 func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, written string) (login string) {
-	login = Fold(written)
+	login = mail.FoldLogin(written)
 	if x.Exact || !sameAccount(login, x.Result) {
 		login = x.Login
 	}
@@ -105,7 +107,7 @@ func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, written stri
 func (l *Logins) Names(names []string, login string, domains []string) []string {
 	var all []string
 	add := func(name string) {
-		if name = Fold(name); name != "" && !slices.Contains(all, name) {
+		if name = mail.FoldLogin(name); name != "" && !slices.Contains(all, name) {
 			all = append(all, name)
 		}
 	}
@@ -153,7 +155,7 @@ func (l *Logins) Proven(ctx context.Context, names []string, login, proof string
 
 // Accounts is like Names, but considers all sources.
 func (l *Logins) Accounts(login string, domains []string) []string {
-	return l.Names(slices.Collect(maps.Keys(*l.sources.Load())), Fold(login), domains)
+	return l.Names(slices.Collect(maps.Keys(*l.sources.Load())), mail.FoldLogin(login), domains)
 }
 
 // Holds reports whether a login that authenticated at the given time is still valid. It is not if the

@@ -13,7 +13,7 @@ type Registry interface {
 	HandleRPC(method string, h Handler)
 }
 
-// On returns a Registry for a node of which only the Handle method is known, whose parameter is a cluster.Handler.
+// On returns a Registry for a node of which only the Handle method is known, whose parameter is a wire.Handler.
 func On[H ~Handler](node interface{ Handle(string, H) }) Registry {
 	return registryFunc(func(method string, h Handler) { node.Handle(method, h) })
 }

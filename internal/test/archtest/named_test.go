@@ -239,7 +239,7 @@ func TestDocsShortNamesFinds(t *testing.T) {
 		"`node` has `assemble.go`\n`smtp/data.go: x`, `session.go`\n`doc.go`": 0,
 		"`node` has `data.go`\n`smtp/data.go: x`, `id.go`\n`no_such.go`":      3,
 		"Package `smtp`, package `maildrop` and package `outlet`":             1,
-		"`Accepted.Header` `queue.Upload` `metric.Meter` `localTransport`":    0,
+		"`Accepted.Header` `queue.Queue` `metric.Meter` `localTransport`":     0,
 		"`Accepted.Commit` `queue.Stage` `kindsOfTransports`":                 3,
 		"`Message.CheckFence` exists, but `Message.Look` does not":            1,
 		"`keep.content` `GOMEMLIMIT` `Retry-After` `README.md`":               0,

@@ -14,7 +14,7 @@ import (
 var rpcAdapters = []string{
 	"internal/system/rpc/handler.go", "cluster/node.go",
 	// These serve released signatures.
-	"queue/call/call.go", "cluster/digest.go", "cluster/leadership.go",
+	"cluster/digest.go", "cluster/leadership.go",
 }
 
 func TestPeerCallsAreTyped(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
+	"quorumta/internal/policy/taint"
 	"quorumta/internal/security/tlspolicy/mtasts"
 	"quorumta/internal/security/tlspolicy/tlsrpt"
 	"quorumta/mail"
@@ -85,7 +86,7 @@ func parseAddress(s string) {
 		_, _ = a.HostName()
 		_ = a.Key()
 	}
-	_, _ = policy.ParseAddress(s)
+	_, _ = taint.ParseAddress(s)
 	mail.OriginalText("rfc822;" + s)
 	mail.Fold(s)
 	mail.SyntaxProblem(s)

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"quorumta/queue"
-	"quorumta/queue/state"
+	"quorumta/queue/query"
+	"quorumta/queue/state/roster"
 )
 
 // clocks are the wall clocks of a run, and the errors that they make (PROTOCOL 20). The methods
@@ -163,7 +164,7 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 func checkListed(q *queue.Queue, scheduled *testMessage) (faults []string) {
 	listed := false
 	for cursor, more := "", true; more; {
-		page, err := q.List(context.Background(), queue.Selection{}, cursor, 1000)
+		page, err := q.List(context.Background(), query.Selection{}, cursor, 1000)
 		if err != nil {
 			return append(faults, fmt.Sprintf("CLOCK: list the queue: %v", err))
 		}
@@ -175,7 +176,7 @@ func checkListed(q *queue.Queue, scheduled *testMessage) (faults []string) {
 				faults = append(faults, fmt.Sprintf("CLOCK: %s was accepted %s from now", m.Accepted.ID, m.At.Sub(now)))
 			}
 			for _, r := range m.Recipients {
-				if r.Phase == state.Pending && r.Due.Sub(now) > drainTime && !r.Due.Equal(m.Accepted.Due) {
+				if r.Phase == roster.Pending && r.Due.Sub(now) > drainTime && !r.Due.Equal(m.Accepted.Due) {
 					faults = append(faults, fmt.Sprintf("CLOCK: %s is retried only in %s", m.Accepted.ID, r.Due.Sub(now)))
 				}
 			}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/delivery"
 	"quorumta/delivery/route"
 	"quorumta/internal/admin"
@@ -25,6 +26,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
@@ -104,7 +106,7 @@ func (f *figures) wire(c *Cluster, p *process, log *slog.Logger) {
 		}
 		return err
 	})
-	p.admin = server.ClientFor("op", api.Permissions{Role: string(cluster.RoleAdmin)})
+	p.admin = server.ClientFor("op", api.Permissions{Role: string(control.RoleAdmin)})
 }
 
 // figureRouters returns the routers for the aliases, the blind copy and the next hop.
@@ -255,7 +257,7 @@ func (s *figureStory) newAddress() string {
 }
 
 func (s *figureStory) submit(_ context.Context, p *process) (err error) {
-	m := queue.Submission{HeaderID: fmt.Sprintf("<figure%d@sim>", s.number), Client: event.Client{IP: "192.0.2.9"}}
+	m := intake.Submission{HeaderID: fmt.Sprintf("<figure%d@sim>", s.number), Client: event.Client{IP: "192.0.2.9"}}
 	m.Application.Name = []string{"", "shop", "news"}[s.random.IntN(3)]
 	if s.random.IntN(6) > 0 {
 		s.from = fmt.Sprintf("s%d@from.example", s.number)

@@ -17,6 +17,8 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/mail"
 	"quorumta/queue"
+	queueedit "quorumta/queue/edit"
+	"quorumta/queue/intake"
 )
 
 // mailGraph is a random configuration of aliases, lists, copies and upstreams in which many
@@ -171,7 +173,7 @@ func (g *mailGraph) stop() {
 
 // drawScript returns what a client and an operator do with the i-th message.
 func (g *mailGraph) drawScript(i int) func(context.Context, *queue.Queue) error {
-	s := queue.Submission{HeaderID: fmt.Sprintf("<graph%d@sim>", i)}
+	s := intake.Submission{HeaderID: fmt.Sprintf("<graph%d@sim>", i)}
 	if g.random.IntN(4) > 0 {
 		s.Envelope.From = parse(g.address())
 	}
@@ -179,7 +181,7 @@ func (g *mailGraph) drawScript(i int) func(context.Context, *queue.Queue) error 
 	switch i % 4 {
 	case 1: // scheduled, then retried and edited
 		s.Release = time.Now().Add(between(g.random, 5*time.Second, 20*time.Second))
-		add := queue.EditRequest{Add: []mail.Address{parse("graph-added" + graphDomain)}}
+		add := queueedit.Request{Add: []mail.Address{parse("graph-added" + graphDomain)}}
 		return func(ctx context.Context, q *queue.Queue) error {
 			id, err := submitGraphMessage(q, s)
 			if err == nil {
@@ -207,7 +209,7 @@ func (g *mailGraph) drawScript(i int) func(context.Context, *queue.Queue) error 
 	}
 }
 
-func submitGraphMessage(q *queue.Queue, s queue.Submission) (mail.MessageID, error) {
+func submitGraphMessage(q *queue.Queue, s intake.Submission) (mail.MessageID, error) {
 	u, err := q.Begin(context.Background(), func(mail.MessageID) []byte { return nil })
 	if err != nil {
 		return "", err

@@ -15,6 +15,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // Each scenario in this file forces the rare interleaving that one safety check exists for.
@@ -291,7 +292,7 @@ func pendingClaim(r state.Reader, by event.Process) (claim *event.Group) {
 		m, _ := state.Load(r, id)
 		claimed := &event.Claimed{Number: m.Attempts + 1, By: by}
 		for n, x := range m.Recipients {
-			if x.Phase == state.Pending {
+			if x.Phase == roster.Pending {
 				claimed.Recipients = append(claimed.Recipients, uint32(n))
 			}
 		}

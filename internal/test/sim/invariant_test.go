@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
@@ -65,7 +66,7 @@ func (c *Cluster) checkMajoritiesServe() {
 // majorityRuns reports whether intact replicas are running for a majority of the group's voters. During a
 // membership change, that must hold for each configuration that a running node knows.
 func (c *Cluster) majorityRuns(id cluster.ShardID) bool {
-	running, views := map[string]bool{}, []cluster.ShardStatus{}
+	running, views := map[string]bool{}, []survey.Shard{}
 	for _, name := range c.names {
 		if p := c.process(name); p != nil {
 			if s := p.status(id); s.Stopped == "" && len(s.Replicas) > 0 {
@@ -91,7 +92,7 @@ func (c *Cluster) majorityRuns(id cluster.ShardID) bool {
 }
 
 // status returns the process's view of a group, which is empty if it does not know the group.
-func (p *process) status(id cluster.ShardID) cluster.ShardStatus {
+func (p *process) status(id cluster.ShardID) survey.Shard {
 	if id == 0 {
 		return p.node.ControlStatus()
 	}
@@ -100,7 +101,7 @@ func (p *process) status(id cluster.ShardID) cluster.ShardStatus {
 			return s
 		}
 	}
-	return cluster.ShardStatus{}
+	return survey.Shard{}
 }
 
 // probe is a message that a shard's leader had at an applied index, and the replicas that followed it then.

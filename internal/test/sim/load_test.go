@@ -17,6 +17,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 )
 
 // submitResult is the outcome of a submission as the client saw it.
@@ -212,9 +213,9 @@ func (s *load) submitDirect(l *testMessage) {
 	switch {
 	case err == nil:
 		l.result, l.queued = acknowledged, id
-	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrDiskFull):
+	case errors.Is(err, intake.ErrUnavailable), errors.Is(err, intake.ErrDiskFull):
 		l.result, l.reply = refused, err.Error()
-	case errors.Is(err, queue.ErrCommitUnknown):
+	case errors.Is(err, intake.ErrCommitUnknown):
 		l.result, l.reply = unsettled, err.Error()
 	default:
 		l.result, l.reply = unknown, err.Error()
@@ -227,9 +228,9 @@ func submit(q *queue.Queue, l *testMessage) (mail.MessageID, error) {
 	for _, to := range l.to {
 		e.Recipients = append(e.Recipients, mail.Recipient{Address: parse(to)})
 	}
-	var fingerprint *queue.Fingerprint
+	var fingerprint *intake.Fingerprint
 	if l.again {
-		fingerprint = queue.RetryFingerprint(l.id, nil) // unlike equal content, a token also identifies a message that has failed
+		fingerprint = intake.RetryFingerprint(l.id, nil) // unlike equal content, a token also identifies a message that has failed
 	}
 	u, err := q.BeginDeduplicated(context.Background(), fingerprint, nil, func(id mail.MessageID) []byte {
 		return []byte("Received: with SIM id " + string(id) + "\r\n")
@@ -241,7 +242,7 @@ func submit(q *queue.Queue, l *testMessage) (mail.MessageID, error) {
 		u.Abort()
 		return "", err
 	}
-	return u.Commit(queue.Submission{Envelope: e, HeaderID: "<" + l.id + "@sim>", Subject: l.id, Release: l.release, Client: event.Client{IP: "192.0.2.9"}})
+	return u.Commit(intake.Submission{Envelope: e, HeaderID: "<" + l.id + "@sim>", Subject: l.id, Release: l.release, Client: event.Client{IP: "192.0.2.9"}})
 }
 
 func parse(s string) mail.Address {

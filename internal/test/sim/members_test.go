@@ -12,6 +12,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/survey"
 	"quorumta/queue/event"
 )
 
@@ -356,7 +357,7 @@ func (c *Cluster) checkPlacement() error {
 	if got := len(slices.DeleteFunc(slices.Clone(m.Shards), func(s control.Shard) bool { return s.Retiring })); got != want {
 		return fmt.Errorf("%d shards take mail instead of %d", got, want)
 	}
-	led := map[control.ShardID]cluster.ShardStatus{}
+	led := map[control.ShardID]survey.Shard{}
 	for _, name := range c.names {
 		p := c.process(name)
 		if p == nil {
@@ -385,7 +386,7 @@ func (c *Cluster) checkPlacement() error {
 func isWitness(x control.Member) bool { return x.Witness }
 
 // checkGroup returns an error unless the group's replicas, as its leader sees them, match the map.
-func checkGroup(m control.Map, s control.Shard, led cluster.ShardStatus) error {
+func checkGroup(m control.Map, s control.Shard, led survey.Shard) error {
 	members := m.Members
 	if mail := slices.DeleteFunc(slices.Clone(members), isWitness); s.ID != 0 && len(mail) != 2 {
 		members = mail // only a pair of full members also uses a witness

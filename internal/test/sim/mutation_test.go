@@ -245,8 +245,8 @@ var mutations = []mutation{
 		violation: "want to wait for shard",
 		plant: []edit{{
 			"queue/dedup.go",
-			"		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):",
-			"		case errors.Is(err, cluster.ErrOneZone) && !f.IsIdempotencyKey():\n		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):",
+			"		case errors.Is(err, group.ErrNotLeader) && own.shouldWait(id):",
+			"		case errors.Is(err, cluster.ErrOneZone) && !f.IsIdempotencyKey():\n		case errors.Is(err, group.ErrNotLeader) && own.shouldWait(id):",
 		}},
 		room: "queue",
 		run:  "^TestAHomeIsWaitedFor$",

@@ -22,6 +22,7 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/queue"
+	"quorumta/queue/query"
 )
 
 var hopSeeds = flag.Int("hopseeds", 1, "number of seeds for TestRejectingHop, starting at -seed")
@@ -218,7 +219,7 @@ func playRejectingHop(t *testing.T, seed uint64, log *runLog) {
 	}
 	untold := len(hop.missing(in.messages, true))
 	c.pass(time.Minute, 2*time.Minute) // content that is not retained is gone by then
-	resend := queue.BulkResend{Query: queue.RetainedQuery{Only: queue.DeadLetterRecipients}, By: "operator"}
+	resend := queue.BulkResend{Query: query.RetainedQuery{Only: query.DeadLetterRecipients}, By: "operator"}
 	if err := c.process(c.names[0]).queue.ResendAll(context.Background(), resend, nil, func(queue.ResendEffect) {}); err != nil {
 		log.complain("resend the dead letters: %v", err)
 	}

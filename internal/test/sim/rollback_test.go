@@ -199,7 +199,7 @@ func (c *Cluster) handleExit(name string) {
 func (c *Cluster) repairReplicas() bool {
 	stopped := func(name string) bool {
 		p := c.process(name)
-		return p != nil && slices.ContainsFunc(append(p.node.Status(), p.node.ControlStatus()), func(s cluster.ShardStatus) bool { return s.Stopped != "" })
+		return p != nil && slices.ContainsFunc(append(p.node.Status(), p.node.ControlStatus()), func(s survey.Shard) bool { return s.Stopped != "" })
 	}
 	end := time.Now().Add(20 * time.Second)
 	c.await("automatic rebuilds", func() error {

@@ -15,6 +15,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // record is the cluster's own history of the run.
@@ -213,11 +214,11 @@ func checkState(r state.Reader) (faults []string) {
 		inFlight := uint64(0)
 		for _, x := range m.Recipients {
 			switch x.Phase {
-			case state.Pending:
+			case roster.Pending:
 				if earliest.IsZero() || x.Due.Before(earliest) {
 					earliest = x.Due
 				}
-			case state.InFlight:
+			case roster.InFlight:
 				inFlight = 1
 				flights[fmt.Sprint(id, " ", x.Attempt)] = true
 			}

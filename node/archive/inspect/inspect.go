@@ -21,9 +21,9 @@ import (
 	"quorumta/mail/header"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/rules"
-	"quorumta/queue"
 	"quorumta/queue/content"
 	"quorumta/queue/feed"
+	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -99,7 +99,7 @@ func (b *Backup) Count(ctx context.Context, q api.CountRequest) (*api.Totals, er
 	return admin.ToAPITotals(&c, q.By, q.Limit), nil
 }
 
-// Show returns a message and its history, or queue.ErrNotFound.
+// Show returns a message and its history, or office.ErrNotFound.
 func (b *Backup) Show(ctx context.Context, q api.ShowRequest) (*api.Show, error) {
 	m, history, err := b.findMessage(ctx, q.ID)
 	if err != nil {
@@ -120,11 +120,11 @@ func (b *Backup) Show(ctx context.Context, q api.ShowRequest) (*api.Show, error)
 // findMessage returns a message and its history. The message is nil if it was already completed.
 func (b *Backup) findMessage(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
 	if !slices.Contains(localLeader{b}.Shards(), id.Shard()) {
-		return nil, nil, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
+		return nil, nil, fmt.Errorf("%w: %s", office.ErrNotFound, id)
 	}
 	m, history, err := b.querier.Show(ctx, id)
 	if err == nil && m == nil && len(history) == 0 {
-		err = fmt.Errorf("%w: %s", queue.ErrNotFound, id)
+		err = fmt.Errorf("%w: %s", office.ErrNotFound, id)
 	}
 	return m, history, err
 }
@@ -136,7 +136,7 @@ func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) erro
 		return err
 	}
 	if m == nil {
-		return fmt.Errorf("%w: %s had already left the queue when the backup was made, so its content is not available", queue.ErrNotFound, id)
+		return fmt.Errorf("%w: %s had already left the queue when the backup was made, so its content is not available", office.ErrNotFound, id)
 	}
 	a := &m.Accepted
 	key, err := content.Reveal(b.Keys, a)

@@ -15,8 +15,8 @@ import (
 	"quorumta/cluster/store/stream"
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/office"
 	"quorumta/queue/state"
 	"quorumta/queue/state/memory"
 )
@@ -108,7 +108,7 @@ func TestBackupCanBeInspected(t *testing.T) {
 		t.Errorf("Text() = %q, %v; want the stored content", text.String(), err)
 	}
 	for _, id := range []mail.MessageID{gone, mail.NewMessageID(made, 9, [5]byte{}), mail.NewMessageID(made, 1, [5]byte{})} {
-		if err := b.Text(ctx, id, io.Discard); !errors.Is(err, queue.ErrNotFound) {
+		if err := b.Text(ctx, id, io.Discard); !errors.Is(err, office.ErrNotFound) {
 			t.Errorf("Text(%s) = %v, want ErrNotFound", id, err)
 		}
 	}

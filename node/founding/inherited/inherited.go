@@ -33,13 +33,13 @@ const (
 
 // savedItem is an item with its content.
 type savedItem struct {
-	Item    cluster.Item `json:"item"`
+	Item    control.Item `json:"item"`
 	Content []byte       `json:"content"`
 }
 
 // Encode serializes the cluster's items for a backup, or returns "" if there are none. content reads an item's
 // content as it is stored, which may be encrypted.
-func Encode(m control.Map, content func(cluster.Item) ([]byte, error)) (string, error) {
+func Encode(m control.Map, content func(control.Item) ([]byte, error)) (string, error) {
 	var all []savedItem
 	for _, x := range m.Items {
 		if x.Name == marker {
@@ -60,7 +60,7 @@ func Encode(m control.Map, content func(cluster.Item) ([]byte, error)) (string, 
 }
 
 // Decode returns the items in the output of Encode, and their contents.
-func Decode(text string) (items []cluster.Item, contents [][]byte, err error) {
+func Decode(text string) (items []control.Item, contents [][]byte, err error) {
 	if text == "" {
 		return nil, nil, nil
 	}
@@ -204,8 +204,8 @@ func (t *Taker) Run(ctx context.Context) error {
 
 // nextItem returns the next item to store, the number of the item that it replaces, and how many to retain. It
 // skips names under which the cluster has since stored something else. The marker comes last.
-func nextItem(m control.Map, all []savedItem) (x cluster.Item, content []byte, before uint64, retain int) {
-	has := map[string][]cluster.Item{}
+func nextItem(m control.Map, all []savedItem) (x control.Item, content []byte, before uint64, retain int) {
+	has := map[string][]control.Item{}
 	for _, y := range m.Items {
 		has[y.Name] = append(has[y.Name], y)
 	}
@@ -229,7 +229,7 @@ func nextItem(m control.Map, all []savedItem) (x cluster.Item, content []byte, b
 		}
 	}
 	if x.Name == "" {
-		return cluster.Item{Name: marker}, nil, 0, 1
+		return control.Item{Name: marker}, nil, 0, 1
 	}
 	return x, content, before, count[x.Name]
 }

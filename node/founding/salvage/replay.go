@@ -9,6 +9,8 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
 	"quorumta/cluster/store"
+	"quorumta/cluster/store/raftlog"
+	"quorumta/cluster/store/snapshot"
 	"quorumta/queue/event"
 	"quorumta/queue/skip"
 	"quorumta/queue/state"
@@ -17,9 +19,9 @@ import (
 // oldShard is a replica from the old cluster.
 type oldShard struct {
 	id         uint16
-	log        *store.Log
+	log        *raftlog.Log
 	state      *store.State
-	snaps      *store.Snapshots
+	snaps      *snapshot.Store
 	truncation string // why the log appears truncated, if it does
 }
 

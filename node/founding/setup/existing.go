@@ -19,6 +19,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/textfile"
 	"quorumta/mail"
 	"quorumta/node/keys/authority"
@@ -102,7 +103,7 @@ func (p Plan) verifyNode(path string, n Node, hostname string) (ca []byte, err e
 			trusted = append(trusted, netip.Prefix(prefix))
 		}
 	}
-	loopbackRelays := slices.ContainsFunc(f.Policy.RCPT, func(r config.Rule) bool { return r.Name == "loopback" })
+	loopbackRelays := slices.ContainsFunc(f.Policy.RCPT, func(r value.Rule) bool { return r.Name == "loopback" })
 	if !loopbackRelays || formatNetworks(trusted) != formatNetworks(withLoopback(p.Trust)) {
 		d.compare("nets.trusted", formatNetworks(trusted), formatNetworks(p.Trust))
 	}
@@ -114,13 +115,13 @@ func (p Plan) verifyNode(path string, n Node, hostname string) (ca []byte, err e
 // compareFeatures checks that f has the requested submission listener, fallback queue, web UI, alert webhook, signing
 // domains and certificate. It may have more, since commands add keys.
 func (p Plan) compareFeatures(d *differences, f *config.File) {
-	if p.Submission && !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return len(l.Logins) > 0 }) {
+	if p.Submission && !slices.ContainsFunc(f.Listeners, func(l value.Listener) bool { return len(l.Logins) > 0 }) {
 		*d = append(*d, errors.New("  no listener has logins, but submission was requested"))
 	}
-	if p.FallbackQueue && !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return l.FallbackQueue != "" }) {
+	if p.FallbackQueue && !slices.ContainsFunc(f.Listeners, func(l value.Listener) bool { return l.FallbackQueue != "" }) {
 		*d = append(*d, errors.New("  no listener sets fallback_queue, but the fallback queue was requested"))
 	}
-	if p.OpenRelay && !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return l.OpenRelay }) {
+	if p.OpenRelay && !slices.ContainsFunc(f.Listeners, func(l value.Listener) bool { return l.OpenRelay }) {
 		*d = append(*d, errors.New("  no listener sets open_relay, but an open relay was requested"))
 	}
 	if p.Web && f.Web.Listen == "" {
@@ -130,7 +131,7 @@ func (p Plan) compareFeatures(d *differences, f *config.File) {
 		*d = append(*d, errors.New("  no alert channel has the requested webhook URL and format"))
 	}
 	for _, k := range p.DKIM {
-		if !slices.ContainsFunc(f.DKIM, func(r config.DKIM) bool { return r.Domain == strconv.Quote(k.Domain) }) {
+		if !slices.ContainsFunc(f.DKIM, func(r value.DKIM) bool { return r.Domain == strconv.Quote(k.Domain) }) {
 			*d = append(*d, fmt.Errorf("  no dkim rule has the requested domain %s", k.Domain))
 		}
 	}

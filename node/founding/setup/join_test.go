@@ -49,7 +49,7 @@ func admitted(t *testing.T, p Plan, address string) joined {
 			Cluster: "c1", Name: "n4", CA: string(ca.PEM()), Certificate: string(cert), Members: members,
 			Pattern: &enroll.Pattern{
 				Domain: "example.com", Heartbeat: "2s", LogKeep: "2GB", Shared: string(shared),
-				Listeners: []enroll.Listener{{Name: "mx", Address: f.Listeners[0].Address, TLS: "offer", Extensions: f.Listeners[0].Extensions}, {Name: "sub", Address: ":587", TLS: "require", More: enroll.Ways(&config.Listener{
+				Listeners: []enroll.Listener{{Name: "mx", Address: f.Listeners[0].Address, TLS: "offer", Extensions: f.Listeners[0].Extensions}, {Name: "sub", Address: ":587", TLS: "require", More: enroll.Ways(&value.Listener{
 					Banner: "${hostname} \"here\"", Limits: value.ListenerLimits{Message: 5_000_000}, TLS: &value.ListenerTLS{Mode: "require", Min: "1.3"},
 					Priority: "loopback", FutureRelease: &value.FutureRelease{From: "loopback", Max: value.Duration(30 * 24 * time.Hour)},
 					Submission: &value.Submission{Domain: "apps.example", HideClient: true, HeadersRemove: []string{"X-*"}},

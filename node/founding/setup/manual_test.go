@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/test/testenv"
 )
 
@@ -109,7 +110,7 @@ func TestManualFragmentsFitTheUsualSetups(t *testing.T) {
 			}
 			addFragment(sections, added)
 			text, _ := yaml.Marshal(sections) // it was decoded from YAML
-			var faults config.Faults
+			var faults diagnostic.Faults
 			if _, err := config.LoadText(text, path, config.Options{Node: ""}); err != nil && !errors.As(err, &faults) {
 				t.Fatal(err)
 			}

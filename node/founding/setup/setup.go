@@ -172,7 +172,7 @@ func (p Plan) writeAdmin(ca *authority.Authority) error {
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), ca.PEM(), 0o644); err != nil {
 		return fmt.Errorf("cannot write the CA certificate to the admin credentials directory: %w", err)
 	}
-	return ca.Issue(dir, control.Certificate{Name: authority.Administrator}, []string{authority.Administrator}, p.Now)
+	return ca.Issue(dir, control.Certificate{Name: control.FirstAdministrator}, []string{control.FirstAdministrator}, p.Now)
 }
 
 // writeConfig renders the configuration of node n to path.

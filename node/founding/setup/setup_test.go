@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 func plan(t *testing.T) Plan {
@@ -100,7 +101,7 @@ func TestFirstStartNamesAllMembers(t *testing.T) {
 
 func TestDifferentSettingsYieldDifferentClusterIDs(t *testing.T) {
 	file := func(shards, replicas int) *config.File {
-		return &config.File{Cluster: config.Cluster{Shards: shards, Replicas: replicas}}
+		return &config.File{Cluster: value.Cluster{Shards: shards, Replicas: replicas}}
 	}
 	first := FirstStart{Cluster: "c1"}
 	if id := Founding(first, file(0, 3)); id != "c1" {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/spelling"
@@ -31,7 +32,7 @@ type definitions struct {
 // stage is a list of policy rules.
 type stage struct {
 	path  string
-	rules []config.Rule
+	rules []value.Rule
 }
 
 // stagesOf returns the policy stages in the order in which they run.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 )
 
@@ -18,7 +19,7 @@ type orderCheck struct {
 	// lastSetter is the index of the last rule that can change a variable or the application.
 	lastSetter int
 	// accepting holds the rules that can let mail in, and lastAccepting the index of the stage's last one, or -1.
-	accepting     []*config.Rule
+	accepting     []*value.Rule
 	lastAccepting int
 	// acceptsBy holds the groups of variables that those rules test. It has "" unless each of them ends the stage.
 	acceptsBy map[string]bool
@@ -134,8 +135,8 @@ func (c *orderCheck) findLateRejection(i int) finding {
 
 // findLateBlockList returns a finding if r, which stops certain clients, follows a rule that accepts mail from any client.
 // It is only a warning if r may be there to tell a network that it cannot relay.
-func (c *orderCheck) findLateBlockList(r *config.Rule) finding {
-	k := slices.IndexFunc(c.accepting, func(earlier *config.Rule) bool {
+func (c *orderCheck) findLateBlockList(r *value.Rule) finding {
+	k := slices.IndexFunc(c.accepting, func(earlier *value.Rule) bool {
 		return c.z.Analyze(earlier.If).UsesOnly("rcpt", "lists", "lookups", "hostnames")
 	})
 	if k < 0 {
@@ -148,7 +149,7 @@ func (c *orderCheck) findLateBlockList(r *config.Rule) finding {
 }
 
 // lateFinding returns the defect that r misses the mail which an earlier rule accepts.
-func lateFinding(r, accepting *config.Rule) finding {
+func lateFinding(r, accepting *value.Rule) finding {
 	return finding{harmful: true, message: fmt.Sprintf(
 		"rule %s never applies to clients that may send mail, because rule %s accepts their mail first; move it above rule %[2]s", r.Name, accepting.Name)}
 }
@@ -166,7 +167,7 @@ func testedGroups(condition *policy.Analysis) (groups []string) {
 
 // endsStage reports whether no later rule runs for mail that r matches. After a hold, later rules decide whether
 // the mail is permitted.
-func endsStage(r *config.Rule) bool {
+func endsStage(r *value.Rule) bool {
 	isProvisional := r.Do == "accept" && r.Final != nil && !*r.Final
 	maySkip := r.OnError == "skip" && r.If != ""
 	return r.Do != "" && r.Do != "hold" && r.Greylist == 0 && !r.DryRun && !isProvisional && !maySkip
@@ -174,17 +175,17 @@ func endsStage(r *config.Rule) bool {
 
 // isRedundant reports whether r has nothing to add to the decision of an earlier rule: it has the same verdict, or
 // both refuse the mail.
-func isRedundant(r, earlier *config.Rule) bool {
-	refuses := func(r *config.Rule) bool { return r.Do == "reject" || r.Do == "defer" }
+func isRedundant(r, earlier *value.Rule) bool {
+	refuses := func(r *value.Rule) bool { return r.Do == "reject" || r.Do == "defer" }
 	return (r.Do == earlier.Do && !hasEffects(r)) || (refuses(r) && refuses(earlier))
 }
 
 // mayAccept reports whether r can let mail in. A hold permits nothing by itself.
-func (c *orderCheck) mayAccept(r *config.Rule) bool {
+func (c *orderCheck) mayAccept(r *value.Rule) bool {
 	return (r.Do == "accept" || r.Verdict != "") && !c.z.Analyze(r.If).IsFalse()
 }
 
 // hasEffects reports whether r does more than decide.
-func hasEffects(r *config.Rule) bool {
+func hasEffects(r *value.Rule) bool {
 	return len(r.Set)+len(r.HeadersAdd)+len(r.HeadersRemove) > 0 || r.Delay+r.Redirect+r.Copy+r.Journal+r.Application != ""
 }

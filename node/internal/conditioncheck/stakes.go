@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 )
 
@@ -52,7 +52,7 @@ func (d *definitions) stakesOf(path string, z *policy.Analyzer) stakes {
 }
 
 // isProtective reports whether r stops mail, hides a part of it, or sends it elsewhere.
-func isProtective(r *config.Rule) bool {
+func isProtective(r *value.Rule) bool {
 	stops := (r.Do != "" && r.Do != "accept") || r.Verdict != "" || r.Greylist > 0
 	return stops || len(r.HeadersRemove) > 0 || r.Redirect+r.Copy+r.Journal != ""
 }

@@ -24,7 +24,8 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
@@ -77,14 +78,14 @@ type testNode struct {
 	dir      string
 	addr     netip.Addr
 	down     bool
-	handler  cluster.Handler
+	handler  wire.Handler
 	listener Listener
 }
 
-func (n *testNode) Handle(_ string, h cluster.Handler) { n.handler = h }
+func (n *testNode) Handle(_ string, h wire.Handler) { n.handler = h }
 
-func (n *testNode) Nodes() []cluster.NodeStatus {
-	return []cluster.NodeStatus{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}, {Name: "w", Witness: true}}
+func (n *testNode) Nodes() []survey.Node {
+	return []survey.Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}, {Name: "w", Witness: true}}
 }
 
 func (n *testNode) Call(ctx context.Context, node, _ string, request []byte) ([]byte, error) {
@@ -93,7 +94,7 @@ func (n *testNode) Call(ctx context.Context, node, _ string, request []byte) ([]
 			return other.handler(ctx, n.name, request)
 		}
 	}
-	return nil, cluster.ErrUnreachable
+	return nil, wire.ErrUnreachable
 }
 
 // newCertificate returns a self-signed certificate.
@@ -135,7 +136,7 @@ func newFixture(t *testing.T, settings string) *fixture {
 	roots.AddCert(cert.Leaf)
 	for i := range 3 {
 		n := &testNode{of: f, name: fmt.Sprint("n", i+1), dir: t.TempDir(), addr: parseAddr(fmt.Sprint("192.0.2.1", i+1))}
-		n.listener = Listener{TLS: presenting(cert), Settings: config.Listener{Name: "mx", Address: ":25", TLS: &value.ListenerTLS{Mode: "offer"}}}
+		n.listener = Listener{TLS: presenting(cert), Settings: value.Listener{Name: "mx", Address: ":25", TLS: &value.ListenerTLS{Mode: "offer"}}}
 		var err error
 		n.Monitor, err = New(Options{
 			Node: n, Hostname: n.name + ".corp.example", Listeners: func() []Listener { return []Listener{n.listener} }, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},

@@ -23,10 +23,13 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/delivery/outgoing"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/strict"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/node/rules"
@@ -48,9 +51,9 @@ const (
 
 // Cluster is the part of *cluster.Node that a Monitor uses.
 type Cluster interface {
-	Nodes() []cluster.NodeStatus
+	Nodes() []survey.Node
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
-	Handle(method string, h cluster.Handler)
+	Handle(method string, h wire.Handler)
 }
 
 // Options configures a Monitor.
@@ -66,7 +69,7 @@ type Options struct {
 
 // Listener is an SMTP listener. TLS is nil if it has no certificate.
 type Listener struct {
-	Settings config.Listener
+	Settings value.Listener
 	TLS      *tls.Config
 }
 
@@ -147,7 +150,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			return nil
 		}
 		s := m.settings.Load()
-		wait = time.Duration(config.WithDefaults(s.File.DomainCheck).Interval)
+		wait = time.Duration(strict.WithDefaults(s.File.DomainCheck).Interval)
 		for _, domain := range s.domains() {
 			report, err := m.Check(ctx, domain)
 			if err != nil && ctx.Err() == nil {

@@ -15,8 +15,10 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/internal/config"
+	"quorumta/internal/system/rpc"
 	"quorumta/node/internal/missing"
 )
 
@@ -35,19 +37,19 @@ type member struct {
 	name, dir string
 	file      *config.File
 	all       *[]*member
-	handlers  map[string]cluster.Handler
+	handlers  map[string]wire.Handler
 	metrics   *sdk.ManualReader
 	// received holds the responses of the other members.
 	received []string
 	mu       sync.Mutex
 }
 
-func (m *member) Name() string                            { return m.name }
-func (m *member) Handle(method string, h cluster.Handler) { m.handlers[method] = h }
+func (m *member) Name() string                         { return m.name }
+func (m *member) Handle(method string, h wire.Handler) { m.handlers[method] = h }
 
-func (m *member) Nodes() (nodes []cluster.NodeStatus) {
+func (m *member) Nodes() (nodes []survey.Node) {
 	for _, x := range *m.all {
-		nodes = append(nodes, cluster.NodeStatus{Name: x.name, Alive: true, Witness: x.file.Cluster.Witness})
+		nodes = append(nodes, survey.Node{Name: x.name, Alive: true, Witness: x.file.Cluster.Witness})
 	}
 	return nodes
 }
@@ -55,7 +57,7 @@ func (m *member) Nodes() (nodes []cluster.NodeStatus) {
 func (m *member) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	h := (*m.all)[slices.IndexFunc(*m.all, func(x *member) bool { return x.name == node })].handlers[method]
 	if h == nil {
-		return nil, cluster.ErrNoMethod
+		return nil, rpc.ErrNoMethod
 	}
 	response, err := h(ctx, m.name, request)
 	m.mu.Lock()
@@ -92,7 +94,7 @@ func (m *member) load(t *testing.T, clusterKeys, more string) {
 // newMembers returns n1, n2, n3 and the witness w, whose files are in order.
 func newMembers(t *testing.T) (all []*member) {
 	for _, name := range []string{"n1", "n2", "n3", "w"} {
-		m := &member{name: name, dir: t.TempDir(), all: &all, handlers: map[string]cluster.Handler{}, metrics: sdk.NewManualReader()}
+		m := &member{name: name, dir: t.TempDir(), all: &all, handlers: map[string]wire.Handler{}, metrics: sdk.NewManualReader()}
 		for _, own := range []string{"ca.pem", "n.pem", "n.key", "mx.pem", "mx.key", "client.pem", "client.key"} {
 			m.write(t, own, name)
 		}

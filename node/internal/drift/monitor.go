@@ -20,7 +20,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
@@ -45,9 +46,9 @@ const (
 // Cluster is the part of *cluster.Node that a Monitor uses.
 type Cluster interface {
 	Name() string
-	Nodes() []cluster.NodeStatus
+	Nodes() []survey.Node
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
-	Handle(method string, h cluster.Handler)
+	Handle(method string, h wire.Handler)
 }
 
 // Options configures a Monitor.
@@ -93,7 +94,7 @@ func New(o Options) (*Monitor, error) {
 	m.latest.Store(&api.Drift{})
 	m.cache.Store(&scan{})
 	methodInventory.Handle(rpc.On(o.Node), func(ctx context.Context, key string) (Inventory, error) {
-		if !slices.ContainsFunc(m.fullNodes(), func(n cluster.NodeStatus) bool { return n.Name == rpc.Caller(ctx) }) {
+		if !slices.ContainsFunc(m.fullNodes(), func(n survey.Node) bool { return n.Name == rpc.Caller(ctx) }) {
 			return Inventory{}, errors.New("only full nodes may compare checksums")
 		}
 		return m.inventory(ctx, key)
@@ -133,8 +134,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 }
 
 // fullNodes returns the members that are not witnesses.
-func (m *Monitor) fullNodes() []cluster.NodeStatus {
-	return slices.DeleteFunc(m.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return n.Witness })
+func (m *Monitor) fullNodes() []survey.Node {
+	return slices.DeleteFunc(m.o.Node.Nodes(), func(n survey.Node) bool { return n.Witness })
 }
 
 // Compare compares the files of the live full nodes now. A witness asks a full node for the result.

@@ -48,7 +48,7 @@ type Options struct {
 // Findings describe a configuration that could be loaded.
 type Findings struct {
 	// Fatal errors keep a node from starting, and Deferred errors make some mail fail.
-	Fatal, Deferred config.Faults
+	Fatal, Deferred diagnostic.Faults
 	// Open describes the unintended open relays, by the name of the listener.
 	Open map[string]string
 	// OlderOpenings has the descriptions of the same listeners by earlier versions of the check, or "" if one finds nothing.

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/config/value"
 	"quorumta/node/internal/hazard"
 	"quorumta/node/internal/relaycheck"
 )
@@ -78,7 +79,7 @@ func (o *outcome) openedRelays(previous *profile, strict bool) (found []string) 
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Open)) {
 		wasOpen := func(old listener) bool {
-			renamed := slices.ContainsFunc(o.file.Listeners, func(l config.Listener) bool { return l.Name == name && l.Address == old.Address })
+			renamed := slices.ContainsFunc(o.file.Listeners, func(l value.Listener) bool { return l.Name == name && l.Address == old.Address })
 			return old.Open && (old.Name == name || renamed)
 		}
 		warning, upgraded := o.OlderOpenings[name][previous.RelayCheck]
@@ -96,7 +97,7 @@ func (o *outcome) openedRelays(previous *profile, strict bool) (found []string) 
 func (o *outcome) losses(previous *profile) (found []string) {
 	old := &config.File{}
 	for _, l := range previous.Listeners {
-		old.Listeners = append(old.Listeners, config.Listener{Name: l.Name, Address: l.Address, Proxy: l.Proxy})
+		old.Listeners = append(old.Listeners, value.Listener{Name: l.Name, Address: l.Address, Proxy: l.Proxy})
 	}
 	found = slices.Concat(hazard.Listeners(old, o.file), o.keys.LostSince(previous.Keys))
 	if o.NoMail != "" && !previous.NoMail {
@@ -110,7 +111,7 @@ func (o *outcome) losses(previous *profile) (found []string) {
 
 // messages returns the errors in err without their positions, which an unrelated edit would change.
 func messages(err error) (all []string) {
-	faults, ok := errors.AsType[config.Faults](err)
+	faults, ok := errors.AsType[diagnostic.Faults](err)
 	if !ok && err != nil {
 		return []string{err.Error()}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/node/internal/relaycheck"
 )
 
@@ -54,7 +55,7 @@ func buildByHostname(text []byte, path string, o config.Options) (*config.File, 
 	f, err := config.Decode(text, path, o)
 	var found Findings
 	if err == nil && strings.HasSuffix(f.Hostname, "fatal") {
-		found.Fatal = config.Faults{{Message: "the key is invalid"}}
+		found.Fatal = diagnostic.Faults{{Message: "the key is invalid"}}
 	}
 	if err == nil && strings.HasPrefix(f.Hostname, "open") {
 		found.Open = map[string]string{"mx": "an open relay"}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 // Listeners returns the dangerous differences between the listeners of two configurations.
@@ -29,9 +30,9 @@ func Listeners(running, next *config.File) (found []string) {
 }
 
 // replaces reports whether l would get the clients of old, one of the running listeners.
-func replaces(l, old config.Listener, running, next []config.Listener) bool {
-	isGone := !slices.ContainsFunc(next, func(x config.Listener) bool { return x.Address == old.Address })
-	isNew := !slices.ContainsFunc(running, func(x config.Listener) bool { return x.Address == l.Address })
+func replaces(l, old value.Listener, running, next []value.Listener) bool {
+	isGone := !slices.ContainsFunc(next, func(x value.Listener) bool { return x.Address == old.Address })
+	isNew := !slices.ContainsFunc(running, func(x value.Listener) bool { return x.Address == l.Address })
 	return l.Address == old.Address || (isNew && isGone && (l.Name == old.Name || hasSamePort(l.Address, old.Address)))
 }
 

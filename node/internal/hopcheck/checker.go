@@ -17,7 +17,8 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
@@ -45,9 +46,9 @@ const (
 
 // Cluster is the part of *cluster.Node that a Checker uses.
 type Cluster interface {
-	Nodes() []cluster.NodeStatus
+	Nodes() []survey.Node
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
-	Handle(method string, h cluster.Handler)
+	Handle(method string, h wire.Handler)
 }
 
 // Options configures a Checker.

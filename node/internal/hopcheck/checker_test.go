@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/admin/api"
 )
 
@@ -78,11 +78,11 @@ func TestWhatWasNotTriedIsUnknown(t *testing.T) {
 		f.expectCommands("RCPT", maxHops)
 	})
 	withFixture(t, "other nodes", oneHost, func(f *fixture) {
-		f.members = append(f.members, cluster.NodeStatus{Name: "w1", Witness: true})
+		f.members = append(f.members, survey.Node{Name: "w1", Witness: true})
 		if got := f.test(toBob); !strings.HasPrefix(got, "ok:") {
 			f.t.Errorf("with a witness: %q", got)
 		}
-		f.members = append(f.members, cluster.NodeStatus{Name: "n2"})
+		f.members = append(f.members, survey.Node{Name: "n2"})
 		if got := f.test(toBob); !strings.HasPrefix(got, "unknown:") {
 			f.t.Errorf("with an older node: %q", got)
 		}

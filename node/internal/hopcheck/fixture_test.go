@@ -19,7 +19,8 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
+	"quorumta/cluster/wire"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
@@ -48,8 +49,8 @@ type fixture struct {
 	route.Resolver // supplies the methods that no test needs
 	t              *testing.T
 	dir            string
-	members        []cluster.NodeStatus
-	handler        cluster.Handler
+	members        []survey.Node
+	handler        wire.Handler
 
 	mu sync.Mutex // guards the fields below
 	// replies overrides replies, by "HOST VERB". The verb DIAL makes a firewall drop the packets, and "hang" is no reply.
@@ -63,7 +64,7 @@ type fixture struct {
 func withFixture(t *testing.T, name, settings string, test func(*fixture)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fixture{t: t, dir: t.TempDir(), replies: map[string]string{}, password: "sesame", members: []cluster.NodeStatus{{Name: "n1"}}}
+			f := &fixture{t: t, dir: t.TempDir(), replies: map[string]string{}, password: "sesame", members: []survey.Node{{Name: "n1"}}}
 			for _, file := range []string{"ca.pem", "node.pem", "node.key", "password"} {
 				f.write(file, "sesame\n")
 			}
@@ -127,8 +128,8 @@ cluster: {members: {n1: "127.0.0.1:7900"}, tls: {ca: ca.pem, cert: node.pem, key
 	f.Set(s)
 }
 
-func (f *fixture) Nodes() []cluster.NodeStatus        { return f.members }
-func (f *fixture) Handle(_ string, h cluster.Handler) { f.handler = h }
+func (f *fixture) Nodes() []survey.Node            { return f.members }
+func (f *fixture) Handle(_ string, h wire.Handler) { f.handler = h }
 
 // Call treats all nodes but n1 as older versions.
 func (f *fixture) Call(ctx context.Context, node, _ string, request []byte) ([]byte, error) {

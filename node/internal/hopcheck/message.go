@@ -15,9 +15,10 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
-	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 // testSubject is the subject of a test message.
@@ -108,7 +109,7 @@ func (s *Settings) compose(from, to mail.Address) *message {
 		Envelope: mail.Envelope{From: from, Recipients: []mail.Recipient{rcpt}, UTF8: !author.ASCII() || !to.InASCII().ASCII()},
 		HeaderID: headerID, Size: int64(len(content)),
 	}
-	return &message{&state.Message{Accepted: accepted, At: now, Recipients: []state.Recipient{{Recipient: rcpt}}}, content}
+	return &message{&state.Message{Accepted: accepted, At: now, Recipients: []roster.Recipient{{Recipient: rcpt}}}, content}
 }
 
 // rewriteEnvelope applies the rewrite rules as an SMTP session does, and in the same order.
@@ -131,7 +132,7 @@ func (c *Checker) send(ctx context.Context, s *Settings, m *message) *api.TestMe
 	switch {
 	case err == nil:
 		return &api.TestMessage{ID: id, Result: api.TestUnknown}
-	case errors.Is(err, queue.ErrCommitUnknown) || ctx.Err() != nil:
+	case errors.Is(err, intake.ErrCommitUnknown) || ctx.Err() != nil:
 		return &api.TestMessage{Result: api.TestUnknown, Error: "the test message may or may not have been queued: " + err.Error()}
 	}
 	return &api.TestMessage{Result: api.TestFailed, Error: "the test message was not queued: " + err.Error()}
@@ -153,5 +154,5 @@ func (c *Checker) submit(ctx context.Context, s *Settings, m *message) (mail.Mes
 		return "", err
 	}
 	a := &m.Accepted
-	return upload.Commit(queue.Submission{Envelope: a.Envelope, Client: a.Client, Assigned: a.Assigned, HeaderID: a.HeaderID, Subject: testSubject})
+	return upload.Commit(intake.Submission{Envelope: a.Envelope, Client: a.Client, Assigned: a.Assigned, HeaderID: a.HeaderID, Subject: testSubject})
 }

@@ -19,7 +19,7 @@ import (
 	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
-	"quorumta/queue/state"
+	"quorumta/queue/state/roster"
 )
 
 const (
@@ -96,11 +96,11 @@ func expandAlias(m *message, n uint32, d *route.Decision) []*hop {
 	if len(d.Into) == 0 {
 		return []*hop{newHop(m, n, d.Router).failWith(api.StageRoute, "router "+d.Router+" discards the mail")}
 	}
-	m.Recipients[n].Expansion = &state.Expansion{Router: d.Router, Handling: d.Handling}
-	m.Recipients[n].Close(state.Expanded)
+	m.Recipients[n].Expansion = &roster.Expansion{Router: d.Router, Handling: d.Handling}
+	m.Recipients[n].Close(roster.Expanded)
 	for _, part := range facts.Parts {
 		for _, c := range part.Into {
-			m.Recipients = append(m.Recipients, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: n + 1, Item: c.Item, Apart: c.Apart}})
+			m.Recipients = append(m.Recipients, roster.Recipient{Recipient: c.Recipient, Origin: roster.Origin{Parent: n + 1, Item: c.Item, Apart: c.Apart}})
 		}
 	}
 	return nil

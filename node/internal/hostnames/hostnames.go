@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue"
-	"quorumta/queue/clock"
 )
 
 const (
@@ -84,7 +84,7 @@ func (p Publisher) Publish(ctx context.Context) {
 
 // Renew calls Publish periodically until ctx ends.
 func (p Publisher) Renew(ctx context.Context) {
-	for clock.Pause(ctx, checkInterval) {
+	for ctxtime.Sleep(ctx, checkInterval) {
 		p.Publish(ctx)
 	}
 }

@@ -10,12 +10,13 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/system/textfile"
 )
 
 // CheckFiles returns a fault for each file or program in the alerts section of f that a notification could not use.
-func CheckFiles(f *config.File) (all config.Faults) {
+func CheckFiles(f *config.File) (all diagnostic.Faults) {
 	for _, need := range f.Needs() {
 		if !strings.HasPrefix(need.Key, "alerts.") || f.Cluster.Witness || f.HasStandIn(need.Key) {
 			continue
@@ -31,7 +32,7 @@ func CheckFiles(f *config.File) (all config.Faults) {
 		case len(f.Unchecked()) == 0: // with stand-ins, this machine need not have the program
 			_, err = exec.LookPath(need.Path)
 		}
-		var faults config.Faults
+		var faults diagnostic.Faults
 		if err != nil && errors.As(f.ErrorAt(need.Key, err.Error()), &faults) {
 			all = append(all, faults...)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/strict"
 	"quorumta/internal/security/loginbudget"
 	"quorumta/mail"
 )
@@ -66,7 +67,7 @@ func NewSettings(f *config.File, env Environment) Settings {
 	if f.Cluster.Witness {
 		return Settings{witness: true}
 	}
-	name := cmp.Or(plainLine(f.Alerts.Name), config.WithDefaults(config.Alerts{}).Name)
+	name := cmp.Or(plainLine(f.Alerts.Name), strict.WithDefaults(config.Alerts{}).Name)
 	s := Settings{origin: origin{Cluster: name, Node: f.Node, Host: f.Hostname, WebURL: env.WebURL}}
 	for _, c := range f.Alerts.Channels {
 		d := destination{channel: c.Name, criticalOnly: c.Severity == "critical"}
@@ -88,7 +89,7 @@ func NewSettings(f *config.File, env Environment) Settings {
 	}
 	if h := f.Alerts.Heartbeat; h != nil {
 		w := webhook{env, config.AlertWebhook{URL: h.URL, URLFile: h.URLFile, CA: h.CA}}
-		s.heartbeatInterval = time.Duration(config.WithDefaults(*h).Interval)
+		s.heartbeatInterval = time.Duration(strict.WithDefaults(*h).Interval)
 		s.heartbeat = &destination{
 			channel:  config.HeartbeatName,
 			transmit: func(ctx context.Context, _ *notification) error { return w.request(ctx, http.MethodGet, nil) },

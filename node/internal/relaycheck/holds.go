@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
 	"quorumta/mail"
@@ -39,7 +40,7 @@ func HoldWarnings(f *config.File, c *rules.Clients) (warnings []string) {
 }
 
 // heldKeys returns some of the networks, addresses and domains whose mail a rule may hold.
-func heldKeys(f *config.File, r *config.Rule) (keys []string) {
+func heldKeys(f *config.File, r *value.Rule) (keys []string) {
 	add := func(key, _ string) {
 		if len(keys) < maxSamples {
 			keys = append(keys, key)

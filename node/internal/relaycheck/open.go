@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/system/memo"
@@ -25,7 +26,7 @@ const (
 )
 
 // Warning describes the result of FindOpening. It returns "" for a closed listener.
-func Warning(f *config.File, c *rules.Clients, l *config.Listener) string {
+func Warning(f *config.File, c *rules.Clients, l *value.Listener) string {
 	opening, open := FindOpening(f, c, l)
 	if !open {
 		return ""
@@ -41,14 +42,14 @@ func Warning(f *config.File, c *rules.Clients, l *config.Listener) string {
 
 // FindOpening reports whether a listener is an open relay without declaring it. The tables of f must be bound, and c
 // must come from NewClients for f.
-func FindOpening(f *config.File, c *rules.Clients, l *config.Listener) (rules.Opening, bool) {
+func FindOpening(f *config.File, c *rules.Clients, l *value.Listener) (rules.Opening, bool) {
 	return findOpeningFrom(f, c, l, nil)
 }
 
 // findOpeningFrom is like FindOpening, with a value for rules.Probe.From.
-func findOpeningFrom(f *config.File, c *rules.Clients, l *config.Listener, from []netip.Addr) (rules.Opening, bool) {
+func findOpeningFrom(f *config.File, c *rules.Clients, l *value.Listener, from []netip.Addr) (rules.Opening, bool) {
 	found, open := probeListener(f, c, l, from)
-	return found, open && !isSideListener(f, l, func(other *config.Listener) bool {
+	return found, open && !isSideListener(f, l, func(other *value.Listener) bool {
 		_, open := probeListener(f, c, other, from)
 		return open
 	})
@@ -56,8 +57,8 @@ func findOpeningFrom(f *config.File, c *rules.Clients, l *config.Listener, from 
 
 // isSideListener reports whether an open listener serves only programs on this host, such as a content filter, while
 // the clients use another one. If all listeners are open and on loopback, something may forward clients to them.
-func isSideListener(f *config.File, l *config.Listener, isOpen func(*config.Listener) bool) bool {
-	return isHostOnly(l) && slices.ContainsFunc(f.Listeners, func(other config.Listener) bool {
+func isSideListener(f *config.File, l *value.Listener, isOpen func(*value.Listener) bool) bool {
+	return isHostOnly(l) && slices.ContainsFunc(f.Listeners, func(other value.Listener) bool {
 		if !isHostOnly(&other) {
 			return !other.Local()
 		}
@@ -66,13 +67,13 @@ func isSideListener(f *config.File, l *config.Listener, isOpen func(*config.List
 }
 
 // isHostOnly reports whether a listener has a loopback address and no load balancer.
-func isHostOnly(l *config.Listener) bool {
+func isHostOnly(l *value.Listener) bool {
 	host, _, _ := net.SplitHostPort(l.Address) // "" on error
 	return l.Proxy == "" && (host == "localhost" || net.ParseIP(host).IsLoopback())
 }
 
 // probeListener is like findOpeningFrom, but assumes that everyone can reach the listener.
-func probeListener(f *config.File, c *rules.Clients, l *config.Listener, from []netip.Addr) (rules.Opening, bool) {
+func probeListener(f *config.File, c *rules.Clients, l *value.Listener, from []netip.Addr) (rules.Opening, bool) {
 	if l.OpenRelay || l.Local() {
 		return rules.Opening{}, false
 	}

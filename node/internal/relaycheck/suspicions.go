@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/config/value"
 	"quorumta/smtp/rules"
 )
 
@@ -44,11 +45,11 @@ func OpenRelay(f *config.File, warning string) diagnostic.Finding {
 
 // Suspicions returns the mistakes that open a listener which FindOpening considers closed. They are harmful, unless a
 // test that cannot be evaluated here may keep the clients out.
-func (a *Analysis) Suspicions(l *config.Listener) (found []diagnostic.Finding) {
+func (a *Analysis) Suspicions(l *value.Listener) (found []diagnostic.Finding) {
 	for _, n := range MistypedNetworks(a.file, a.clients, l) {
 		found = append(found, a.describeNetwork(l, n))
 	}
-	isOpen := func(l *config.Listener) bool { return a.findWeakRule(l).reason != "" }
+	isOpen := func(l *value.Listener) bool { return a.findWeakRule(l).reason != "" }
 	if w := a.findWeakRule(l); w.reason != "" && !isSideListener(a.file, l, isOpen) {
 		found = append(found, a.describe(l, w, "rule/"+w.rule))
 	}
@@ -57,7 +58,7 @@ func (a *Analysis) Suspicions(l *config.Listener) (found []diagnostic.Finding) {
 
 // MistakesBehindOpening returns the mistyped networks of an open relay that other rules than the open one admit.
 // They outlast the correction of that rule, which must not seem to add them.
-func (a *Analysis) MistakesBehindOpening(l *config.Listener) (found []diagnostic.Finding) {
+func (a *Analysis) MistakesBehindOpening(l *value.Listener) (found []diagnostic.Finding) {
 	opening, _ := FindOpening(a.file, a.clients, l)
 	for _, n := range MistypedNetworks(a.file, a.clients, l) {
 		if n.rule != opening.Rule {
@@ -68,15 +69,15 @@ func (a *Analysis) MistakesBehindOpening(l *config.Listener) (found []diagnostic
 }
 
 // describeNetwork returns the finding for a mistyped network.
-func (a *Analysis) describeNetwork(l *config.Listener, n MistypedNetwork) diagnostic.Finding {
+func (a *Analysis) describeNetwork(l *value.Listener, n MistypedNetwork) diagnostic.Finding {
 	reason := fmt.Sprintf("policy rule %s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
 		n.rule, n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private)
 	return a.describe(l, weakness{rule: n.rule, reason: reason, proven: true}, "network/"+n.Private.String())
 }
 
 // describe returns the finding for a weakness. identity distinguishes it from other exposures.
-func (a *Analysis) describe(l *config.Listener, w weakness, identity string) diagnostic.Finding {
-	index := slices.IndexFunc(a.file.Policy.RCPT, func(r config.Rule) bool { return r.Name == w.rule })
+func (a *Analysis) describe(l *value.Listener, w weakness, identity string) diagnostic.Finding {
+	index := slices.IndexFunc(a.file.Policy.RCPT, func(r value.Rule) bool { return r.Name == w.rule })
 	path := "policy"
 	if index >= 0 {
 		path = fmt.Sprintf("policy.rcpt[%d]", index)
@@ -104,7 +105,7 @@ var mistypedNetworks = []MistypedNetwork{
 
 // MistypedNetworks returns the private networks whose public neighbors can relay through a listener.
 // f and c are as for FindOpening.
-func MistypedNetworks(f *config.File, c *rules.Clients, l *config.Listener) (found []MistypedNetwork) {
+func MistypedNetworks(f *config.File, c *rules.Clients, l *value.Listener) (found []MistypedNetwork) {
 	for _, n := range mistypedNetworks {
 		if opening, open := findOpeningFrom(f, c, l, n.neighbors); open {
 			n.rule = opening.Rule

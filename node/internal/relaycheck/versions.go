@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/mail"
 	"quorumta/smtp/rules"
 )
@@ -45,7 +46,7 @@ func (v Version) samples(f *config.File) []mail.Address {
 }
 
 // OlderWarnings returns the result of Warning in each earlier version.
-func OlderWarnings(f *config.File, c *rules.Clients, l *config.Listener) map[Version]string {
+func OlderWarnings(f *config.File, c *rules.Clients, l *value.Listener) map[Version]string {
 	warnings := map[Version]string{}
 	for v := FirstEntries; v < Current; v++ {
 		older := *c

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
@@ -30,7 +30,7 @@ type weakness struct {
 
 // findWeakRule returns the rule that may let unknown clients relay because of their own claims or a failed lookup, or
 // the zero value. It judges by the variables that the rules use.
-func (a *Analysis) findWeakRule(l *config.Listener) (found weakness) {
+func (a *Analysis) findWeakRule(l *value.Listener) (found weakness) {
 	if l.OpenRelay || l.Local() {
 		return weakness{}
 	}
@@ -63,7 +63,7 @@ func (w *ruleWalk) isProven() bool {
 	if w.delegated {
 		return false
 	}
-	return !slices.ContainsFunc(w.file.Policy.Content, func(r config.Rule) bool {
+	return !slices.ContainsFunc(w.file.Policy.Content, func(r value.Rule) bool {
 		if r.DryRun || (r.Verdict == "" && r.Do != "hold" && !refuses(r.Do)) {
 			return false
 		}
@@ -90,7 +90,7 @@ type ruleWalk struct {
 }
 
 // walkRules evaluates the rules for a client at addr until one can accept its mail or must refuse it.
-func (a *Analysis) walkRules(l *config.Listener, addr netip.Addr, skips bool) *ruleWalk {
+func (a *Analysis) walkRules(l *value.Listener, addr netip.Addr, skips bool) *ruleWalk {
 	f := a.file
 	facts := &policy.Facts{
 		ClientIP: addr, ClientName: "mail." + strangerDomain, Listener: l.Name,
@@ -116,7 +116,7 @@ func (a *Analysis) walkRules(l *config.Listener, addr netip.Addr, skips bool) *r
 }
 
 // walkStage returns the first rule that can accept the mail, or reports that an earlier one must refuse it.
-func (w *ruleWalk) walkStage(stage []config.Rule) (accepting string, refused bool) {
+func (w *ruleWalk) walkStage(stage []value.Rule) (accepting string, refused bool) {
 	for i := range stage {
 		r := &stage[i]
 		canMatch, canFail := w.partial.Condition(r.If)
@@ -150,7 +150,7 @@ func (w *ruleWalk) walkStage(stage []config.Rule) (accepting string, refused boo
 }
 
 // applyEffects records the variables and the application that a rule sets. They become unknown unless it must match.
-func (w *ruleWalk) applyEffects(r *config.Rule, matches bool) {
+func (w *ruleWalk) applyEffects(r *value.Rule, matches bool) {
 	facts := w.partial.Facts
 	for _, name := range r.Names() {
 		if value, ok := w.evalTemplate(r.Set[name]); ok && matches {

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
@@ -32,7 +31,7 @@ type Cluster interface {
 	rpc.Registry
 	ClusterID() string
 	Map() control.Map
-	Keep(ctx context.Context, x cluster.Item, content []byte, before uint64, retain int) error
+	Keep(ctx context.Context, x control.Item, content []byte, before uint64, retain int) error
 }
 
 // Standing says how a node's configuration relates to the cluster's.
@@ -200,11 +199,11 @@ func (k *Keeper) store(ctx context.Context, next record, number uint64, changes 
 		return err
 	}
 	if _, newest := k.read(); newest != number {
-		return cluster.ErrVersionConflict
+		return control.ErrVersionConflict
 	}
 	for _, change := range changes {
 		k.o.Log.Warn(change.Action, "key", change.Key, "details", change.Details)
 		k.o.Audit(change)
 	}
-	return k.o.Node.Keep(ctx, cluster.Item{Name: itemName, Label: string(label), By: k.o.Name}, nil, number, 1)
+	return k.o.Node.Keep(ctx, control.Item{Name: itemName, Label: string(label), By: k.o.Name}, nil, number, 1)
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/internal/system/rpc"
 )
@@ -38,9 +37,9 @@ type member struct {
 func (f *fixture) ClusterID() string { return f.id }
 func (f *fixture) Map() control.Map  { return f.m }
 
-func (f *fixture) Keep(_ context.Context, x cluster.Item, _ []byte, before uint64, _ int) error {
+func (f *fixture) Keep(_ context.Context, x control.Item, _ []byte, before uint64, _ int) error {
 	x.Number = before + 1
-	f.m.Items = []cluster.Item{x}
+	f.m.Items = []control.Item{x}
 	return nil
 }
 

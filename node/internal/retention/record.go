@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 // Key names a limit by its configuration key.
@@ -33,15 +34,15 @@ const (
 const auditDelay = 24 * time.Hour
 
 // format returns a value of the key as the configuration would have it.
-func (k Key) format(value int64) string {
+func (k Key) format(n int64) string {
 	const day = int64(24 * time.Hour)
 	switch {
 	case k == AuditSize:
-		return config.Size(value).String()
-	case value > 0 && value%day == 0:
-		return fmt.Sprintf("%dd", value/day)
+		return value.Size(n).String()
+	case n > 0 && n%day == 0:
+		return fmt.Sprintf("%dd", n/day)
 	}
-	return time.Duration(value).String()
+	return time.Duration(n).String()
 }
 
 // Limits holds a value for each key.

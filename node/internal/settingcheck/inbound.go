@@ -41,7 +41,7 @@ func (c *checker) checkInbound() {
 }
 
 // checkListener checks the settings of one listener against each other.
-func (c *checker) checkListener(path string, l *config.Listener) {
+func (c *checker) checkListener(path string, l *value.Listener) {
 	if l.TLSMode() == "off" && !l.Local() {
 		t := config.ListenerTLSMinimum(l)
 		c.reportIgnored(l.TLS == nil || l.TLS.Mode == "", path, "while listener "+l.Name+` has the TLS mode "off", which is the default; set the mode to "offer" or "require"`,
@@ -75,22 +75,22 @@ func (c *checker) checkListener(path string, l *config.Listener) {
 // other nodes may have listeners that this one lacks.
 func (c *checker) checkAgainstListeners() {
 	for i, backend := range c.Logins {
-		isOffered := slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return slices.Contains(l.Logins, backend.Name) })
+		isOffered := slices.ContainsFunc(c.Listeners, func(l value.Listener) bool { return slices.Contains(l.Logins, backend.Name) })
 		if !isOffered && !slices.Contains(c.Web.Logins, backend.Name) {
 			c.warn(entryPath("logins", i), `nobody can log in to this node with backend %s, because no listener names it; add "logins: [%[1]s]" to a listener with TLS`, backend.Name)
 		}
 	}
-	remote := slices.DeleteFunc(slices.Clone(c.Listeners), func(l config.Listener) bool { return l.Local() })
+	remote := slices.DeleteFunc(slices.Clone(c.Listeners), func(l value.Listener) bool { return l.Local() })
 	if len(remote) == 0 {
 		return
 	}
-	if path := c.findUse("client.name"); path != "" && every(remote, func(l config.Listener) bool { return l.ReverseDNS != nil && !*l.ReverseDNS }) {
+	if path := c.findUse("client.name"); path != "" && every(remote, func(l value.Listener) bool { return l.ReverseDNS != nil && !*l.ReverseDNS }) {
 		c.report(c.stopsMail(path), path, "", `client.name is always empty on this node, because every listener has "reverse_dns: false"; remove that key, or test client.ip`)
 	}
 	if path := c.findUse("client.certificate"); path != "" && c.TLS.Clients == "" {
 		c.warn(path, "client.certificate is always empty on this node, because tls.clients is not set; set it to the CA certificates that sign your clients' certificates")
 	}
-	if every(remote, func(l config.Listener) bool { return l.TLSMode() == "off" }) && c.API.Listen == "" {
+	if every(remote, func(l value.Listener) bool { return l.TLSMode() == "off" }) && c.API.Listen == "" {
 		c.warnIgnored("tls", `because no listener offers TLS; add "tls: offer" to one`, key{"clients", c.TLS.Clients != ""})
 	}
 }
@@ -107,7 +107,7 @@ func (c *checker) findUse(variable string) string {
 
 // stopsMail reports whether the condition at a key path belongs to a policy rule that stops mail.
 func (c *checker) stopsMail(path string) bool {
-	for stage, rules := range map[string][]config.Rule{"policy.connect": c.Policy.Connect, "policy.rcpt": c.Policy.RCPT, "policy.content": c.Policy.Content} {
+	for stage, rules := range map[string][]value.Rule{"policy.connect": c.Policy.Connect, "policy.rcpt": c.Policy.RCPT, "policy.content": c.Policy.Content} {
 		for i, r := range rules {
 			if entryPath(stage, i)+".if" == path {
 				return r.Do != "" && r.Do != "accept" && !r.DryRun
@@ -118,7 +118,7 @@ func (c *checker) stopsMail(path string) bool {
 }
 
 // checkRules warns about keys of policy rules that the rule's verdict makes ineffective.
-func (c *checker) checkRules(stage string, rules []config.Rule) {
+func (c *checker) checkRules(stage string, rules []value.Rule) {
 	for i, r := range rules {
 		path := entryPath(stage, i)
 		refuses := r.Do == "reject" || r.Do == "defer"
@@ -150,7 +150,7 @@ func (c *checker) findResults(filter string) (results []string) {
 }
 
 // checkScanner reports a content scanner on whose result no rule acts.
-func (c *checker) checkScanner(path string, f *config.Filter) {
+func (c *checker) checkScanner(path string, f *value.Filter) {
 	if f.Milter != nil {
 		return
 	}

@@ -58,8 +58,8 @@ func (c *checker) checkOrder() {
 		func(_ int, r *value.Retry) (string, string) { return r.Name, r.If },
 		func(i, j int) bool { return coversErrors(c.Retry[i].Errors, c.Retry[j].Errors) }, nil,
 	}.check(c)
-	firstMatch[config.Site]{"sites", "site rule", c.Sites,
-		func(_ int, s *config.Site) (string, string) { return s.Name, s.If },
+	firstMatch[value.Site]{"sites", "site rule", c.Sites,
+		func(_ int, s *value.Site) (string, string) { return s.Name, s.If },
 		func(i, j int) bool { return cmp.Or(c.Sites[i].Per, "site") == cmp.Or(c.Sites[j].Per, "site") }, nil,
 	}.check(c)
 	firstMatch[value.Priority]{"priorities", "priority rule", c.Priorities,
@@ -72,12 +72,12 @@ func (c *checker) checkOrder() {
 		func(_ int, a *value.ARC) (string, string) { return a.Name, a.If },
 		func(i, _ int) bool { return !c.ARC[i].Optional }, nil,
 	}.check(c)
-	firstMatch[config.Rewrite]{"rewrites", "rewrite rule", c.Rewrites,
-		func(_ int, r *config.Rewrite) (string, string) { return r.Name, r.If }, c.rewriteHides,
+	firstMatch[value.Rewrite]{"rewrites", "rewrite rule", c.Rewrites,
+		func(_ int, r *value.Rewrite) (string, string) { return r.Name, r.If }, c.rewriteHides,
 		func(i, j int) bool { return c.Rewrites[j].To != c.Rewrites[i].To },
 	}.check(c)
-	firstMatch[config.HeaderEdit]{"header_edits", "header edit", c.HeaderEdits,
-		func(_ int, e *config.HeaderEdit) (string, string) { return e.Name, e.If }, c.headerEditHides,
+	firstMatch[value.HeaderEdit]{"header_edits", "header edit", c.HeaderEdits,
+		func(_ int, e *value.HeaderEdit) (string, string) { return e.Name, e.If }, c.headerEditHides,
 		func(i, j int) bool { return actionOf(&c.HeaderEdits[i]) != actionOf(&c.HeaderEdits[j]) },
 	}.check(c)
 	for n, t := range c.Transports {
@@ -138,7 +138,7 @@ func tlsStrength(r *config.Router) int {
 }
 
 // actionOf returns what a header edit does.
-func actionOf(e *config.HeaderEdit) string { return cmp.Or(e.Do, "remove") + " " + e.Text }
+func actionOf(e *value.HeaderEdit) string { return cmp.Or(e.Do, "remove") + " " + e.Text }
 
 // finalAlias matches a constant alias that names no further recipient.
 var finalAlias = lazyregexp.New(`^":(fail|defer|blackhole):[^"]*"$`)

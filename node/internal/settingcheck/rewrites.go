@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
@@ -44,7 +45,7 @@ func (c *checker) sparesOnlySingleAddresses(source string) bool {
 }
 
 // refuseReplacedRecipients adds the finding that a rule treats recipients like senders, because it has no "in".
-func (c *checker) refuseReplacedRecipients(path string, r *config.Rewrite) {
+func (c *checker) refuseReplacedRecipients(path string, r *value.Rewrite) {
 	text, isConstant := c.constant(r.To)
 	switch {
 	case isConstant && strings.TrimSpace(text) == "": // it changes nothing
@@ -58,7 +59,7 @@ func (c *checker) refuseReplacedRecipients(path string, r *config.Rewrite) {
 }
 
 // checkConstantResult warns if the result of a rule is a constant that the rule cannot use.
-func (c *checker) checkConstantResult(path string, r *config.Rewrite) {
+func (c *checker) checkConstantResult(path string, r *value.Rewrite) {
 	text, isConstant := c.constant(r.To)
 	if !isConstant {
 		return

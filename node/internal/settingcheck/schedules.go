@@ -54,7 +54,7 @@ func lastCutoff(r *value.Retry) time.Duration {
 }
 
 // expiresBefore reports whether all failing mail has bounced at an age.
-func (c *checker) expiresBefore(age config.Duration) bool {
+func (c *checker) expiresBefore(age value.Duration) bool {
 	for i := range c.Retry {
 		r := &c.Retry[i]
 		if len(r.WarnAfter) > 0 || lastCutoff(r) >= time.Duration(age) {

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/egress"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/system/hostpattern"
@@ -59,7 +60,7 @@ type sample struct {
 
 // checkSharedDestination warns if a site rule selects only part of the mail of a destination. Its condition is
 // evaluated for the first message, and the result holds for all.
-func (c *checker) checkSharedDestination(path string, s *config.Site) {
+func (c *checker) checkSharedDestination(path string, s *value.Site) {
 	condition := c.analyze(s.If)
 	if !condition.Uses("router") && !condition.Uses("rcpt") {
 		return
@@ -88,7 +89,7 @@ func (c *checker) checkSharedDestination(path string, s *config.Site) {
 }
 
 // warnSharedDestination adds the finding that a site rule matches mail of the hop inside, but not all mail of outside.
-func (c *checker) warnSharedDestination(path string, s *config.Site, inside, outside hop) {
+func (c *checker) warnSharedDestination(path string, s *value.Site, inside, outside hop) {
 	sharing := "other mail of router " + outside.router.Name
 	remedy := "give this mail its own router, and that router"
 	if inside.router != outside.router {

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/egress"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/hostpattern"
 )
@@ -66,7 +67,7 @@ func (c *checker) tablesMaySelect(transport string) bool {
 	if slices.ContainsFunc(c.hops, func(h hop) bool { return h.isComputed() && h.transport != transport }) {
 		return true
 	}
-	return slices.ContainsFunc(slices.Concat(c.Policy.Connect, c.Policy.RCPT, c.Policy.Content), func(r config.Rule) bool {
+	return slices.ContainsFunc(slices.Concat(c.Policy.Connect, c.Policy.RCPT, c.Policy.Content), func(r value.Rule) bool {
 		verdict := c.analyze(r.Verdict)
 		return verdict.Uses("lookups") || len(verdict.Literals) > 0 || r.Set[policy.FilterVar] != ""
 	})

@@ -11,8 +11,8 @@ import (
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
-	"quorumta/internal/security/login"
 	"quorumta/internal/system/textfile"
+	"quorumta/mail"
 )
 
 // checkList checks the entries of a list file.
@@ -215,6 +215,6 @@ func (c *checker) checkWebPasswords() {
 		if !found {
 			user, hash, _ = strings.Cut(line, " ")
 		}
-		c.report(Position{Source: path, Line: number}, user, cmp.Or(keyProblem(user, login.Fold, nil), valueProblem(strings.TrimSpace(hash))), false)
+		c.report(Position{Source: path, Line: number}, user, cmp.Or(keyProblem(user, mail.FoldLogin, nil), valueProblem(strings.TrimSpace(hash))), false)
 	}
 }

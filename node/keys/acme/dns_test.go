@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/internal/test/testenv"
 	"quorumta/node/internal/acmedns"
@@ -39,7 +38,7 @@ func TestDNSChallenges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted := &config.ACME{Directory: ca.Directory, CA: ca.Roots}
+	wanted := &value.ACME{Directory: ca.Directory, CA: ca.Roots}
 	client, err := newClient(wanted, key)
 	if err == nil {
 		err = register(t.Context(), client, wanted)

@@ -30,7 +30,6 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/validity"
@@ -82,7 +81,7 @@ type Keeper struct {
 	unfinished map[string]*unfinishedOrder
 
 	mu         sync.Mutex // guards the rest
-	wanted     *config.ACME
+	wanted     *value.ACME
 	held       map[string]*certState // by name
 	restricted bool                  // this node is a witness that gets no certificates
 	notReady   error                 // why the cluster cannot store certificates yet
@@ -92,7 +91,7 @@ type Keeper struct {
 type unfinishedOrder struct {
 	order
 	// wanted holds the settings with which it was placed, and number is the item that it is to replace.
-	wanted *config.ACME
+	wanted *value.ACME
 	number uint64
 }
 
@@ -127,7 +126,7 @@ func (h *certState) cancelBackoff(directory string) {
 }
 
 // New returns a Keeper for the certificates in wanted, which may be nil.
-func New(o Options, wanted *config.ACME) (*Keeper, error) {
+func New(o Options, wanted *value.ACME) (*Keeper, error) {
 	k := &Keeper{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}, unfinished: map[string]*unfinishedOrder{}}
 	methodChallenge.Handle(o.Node, func(_ context.Context, c challenge) (struct{}, error) {
 		k.responder.add(c, time.Now())
@@ -137,7 +136,7 @@ func New(o Options, wanted *config.ACME) (*Keeper, error) {
 }
 
 // Want replaces the set of certificates to maintain.
-func (k *Keeper) Want(wanted *config.ACME) error {
+func (k *Keeper) Want(wanted *value.ACME) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if wanted != nil {
@@ -292,7 +291,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // abandonOrders gives up the unfinished orders whose settings differ from wanted, or whose certificate another node
 // has obtained.
-func (k *Keeper) abandonOrders(wanted *config.ACME) {
+func (k *Keeper) abandonOrders(wanted *value.ACME) {
 	for name, o := range k.unfinished {
 		if !reflect.DeepEqual(o.wanted, wanted) || o.number != k.state(name).number {
 			o.abandon()
@@ -314,13 +313,13 @@ func (k *Keeper) deleteLocalCopies() {
 // reconcile fetches the certificates that other nodes ordered, and orders those that are due. It does nothing
 // while the cluster cannot store them; the map changes once it can. It reports whether a fetch has failed, as
 // happens on a new node that has not reached the other members yet.
-func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) (fetchFailed bool) {
+func (k *Keeper) reconcile(ctx context.Context, wanted *value.ACME) (fetchFailed bool) {
 	if !k.mayOrder(k.o.Node.Map()) {
 		return false
 	}
 	for _, x := range wanted.Certificates {
 		if err := k.fetchFromCluster(ctx, x.Name); err != nil {
-			if !errors.Is(err, cluster.ErrVersionConflict) { // the next map lists a newer certificate
+			if !errors.Is(err, control.ErrVersionConflict) { // the next map lists a newer certificate
 				k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
 			}
 			fetchFailed = true
@@ -371,7 +370,7 @@ func (k *Keeper) fetchFromCluster(ctx context.Context, name string) error {
 }
 
 // order runs one order, and schedules a retry if it fails.
-func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued) {
+func (k *Keeper) order(ctx context.Context, wanted *value.ACME, x value.Issued) {
 	before, limit := k.state(x.Name), orderTimeout
 	if wanted.DNS != nil {
 		limit += acmedns.Timeout + time.Duration(wanted.DNS.Wait)
@@ -400,7 +399,7 @@ func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued)
 }
 
 // scheduleRetry records that an order for the named certificate, placed with the settings in wanted, has failed.
-func (k *Keeper) scheduleRetry(wanted *config.ACME, name string, err error, now time.Time) {
+func (k *Keeper) scheduleRetry(wanted *value.ACME, name string, err error, now time.Time) {
 	k.mu.Lock()
 	h := k.held[name]
 	pause := retryPause(h.tries, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
@@ -427,7 +426,7 @@ func retryPause(tries int, left, later time.Duration) time.Duration {
 
 // tryOrder obtains a certificate to replace h and stores it in the cluster. Without acme.dns, it alternates between
 // the available challenge types on retries.
-func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issued, h *certState) error {
+func (k *Keeper) tryOrder(ctx context.Context, wanted *value.ACME, x value.Issued, h *certState) error {
 	key, err := k.accountKey(ctx)
 	if err != nil {
 		return err
@@ -472,7 +471,7 @@ func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issu
 		return err
 	}
 	name := certificateItem + x.Name
-	item := cluster.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
+	item := control.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
 	return k.o.Node.Keep(ctx, item, withDirectory(text, wanted.Directory), k.o.Node.Map().Newest(name).Number, 1)
 }
 
@@ -488,7 +487,7 @@ func (k *Keeper) accountKey(ctx context.Context) (*ecdsa.PrivateKey, error) {
 		if err != nil {
 			return nil, err
 		}
-		return key, k.o.Node.Keep(ctx, cluster.Item{Name: accountItem, By: k.o.Node.Name()}, text, 0, 1)
+		return key, k.o.Node.Keep(ctx, control.Item{Name: accountItem, By: k.o.Node.Name()}, text, 0, 1)
 	}
 	text, err := k.o.Node.Content(ctx, x)
 	if err != nil {

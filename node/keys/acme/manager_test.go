@@ -14,7 +14,6 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/queue"
 )
@@ -27,7 +26,7 @@ func TestOrderWaitsForFormatVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &Keeper{wanted: &config.ACME{Certificates: []value.Issued{x}}, held: map[string]*certState{x.Name: {pair: pair}}}
+	k := &Keeper{wanted: &value.ACME{Certificates: []value.Issued{x}}, held: map[string]*certState{x.Name: {pair: pair}}}
 	for level, allowed := range []bool{6: false, 7: true} {
 		if got := k.mayOrder(control.Map{Level: level}); got != allowed {
 			t.Errorf("mayOrder() at format version %d = %v, want %v", level, got, allowed)
@@ -75,7 +74,7 @@ func TestReloadCancelsBackoff(t *testing.T) {
 		{retryLaterError{time.Hour}, "second", true},
 	} {
 		for _, during := range []bool{false, true} {
-			old := &config.ACME{Directory: "first", Certificates: []value.Issued{x}}
+			old := &value.ACME{Directory: "first", Certificates: []value.Issued{x}}
 			k := &Keeper{o: Options{Log: slog.New(slog.DiscardHandler)}, wanted: old, held: map[string]*certState{x.Name: {pair: pair}}}
 			if !during {
 				k.scheduleRetry(old, x.Name, c.failure, time.Now())
@@ -83,7 +82,7 @@ func TestReloadCancelsBackoff(t *testing.T) {
 					t.Errorf("%v: orderDue() = true before the reload, want a backoff", c.failure)
 				}
 			}
-			if err := k.Want(&config.ACME{Directory: c.directory, Certificates: old.Certificates}); err != nil {
+			if err := k.Want(&value.ACME{Directory: c.directory, Certificates: old.Certificates}); err != nil {
 				t.Fatal(err)
 			}
 			if during {
@@ -108,7 +107,7 @@ func TestFailedFetchIsRetried(t *testing.T) {
 		q := queue.New(node, queue.Options{Log: discard, SpoolDir: t.TempDir()})
 		var log strings.Builder
 		k, err := New(Options{Node: node, Data: t.TempDir(), Log: slog.New(slog.NewTextHandler(&log, nil))},
-			&config.ACME{Directory: "https://127.0.0.1:1", Certificates: []value.Issued{{Name: "public", Names: []string{"mx.corp.example"}}}})
+			&value.ACME{Directory: "https://127.0.0.1:1", Certificates: []value.Issued{{Name: "public", Names: []string{"mx.corp.example"}}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +117,7 @@ func TestFailedFetchIsRetried(t *testing.T) {
 		running.Go(func() { _ = node.Run(t.Context()) })
 		running.Go(func() { _ = q.Run(t.Context()) })
 		time.Sleep(10 * time.Second) // virtual time, in which the cluster bootstraps
-		if err := node.Keep(t.Context(), cluster.Item{Name: certificateItem + "public"}, []byte("not PEM"), 0, 1); err != nil {
+		if err := node.Keep(t.Context(), control.Item{Name: certificateItem + "public"}, []byte("not PEM"), 0, 1); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/fips"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/internal/acmedns"
@@ -74,7 +74,7 @@ func (p *progress) abandon() {
 }
 
 // newTransport returns an HTTP transport that trusts the CA's server.
-func newTransport(a *config.ACME) (*http.Transport, error) {
+func newTransport(a *value.ACME) (*http.Transport, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if a.CA != "" {
 		roots, err := textfile.Roots(a.CA)
@@ -89,7 +89,7 @@ func newTransport(a *config.ACME) (*http.Transport, error) {
 }
 
 // newClient returns an ACME client for the account with the given key.
-func newClient(a *config.ACME, key *ecdsa.PrivateKey) (*acme.Client, error) {
+func newClient(a *value.ACME, key *ecdsa.PrivateKey) (*acme.Client, error) {
 	transport, err := newTransport(a)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func newClient(a *config.ACME, key *ecdsa.PrivateKey) (*acme.Client, error) {
 }
 
 // register creates the ACME account unless it exists.
-func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
+func register(ctx context.Context, client *acme.Client, a *value.ACME) error {
 	account := &acme.Account{}
 	if a.Contact != "" {
 		account.Contact = []string{"mailto:" + a.Contact}

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/node/keys/acme/acmetest"
 	"quorumta/node/keys/authority"
@@ -33,7 +32,7 @@ func TestCertificateIsIssuedForBothChallengeTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wants := &config.ACME{Directory: ca.Directory, CA: ca.Roots, Contact: "postmaster@corp.example"}
+	wants := &value.ACME{Directory: ca.Directory, CA: ca.Roots, Contact: "postmaster@corp.example"}
 	client, err := newClient(wants, key)
 	if err != nil {
 		t.Fatal(err)

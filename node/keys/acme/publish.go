@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/system/rpc"
 )
 
@@ -24,7 +24,7 @@ func (k *Keeper) publishChallenges(ctx context.Context, challenges []challenge) 
 // sendChallenges sends the challenges to all members, even those that are not known to be alive: a node that has
 // just started serves its ports before the next poll finds it. An unreachable member is only logged, because the CA
 // may never contact it. The result is an error only if ctx ends.
-func sendChallenges(ctx context.Context, send rpc.Transport, members []cluster.NodeStatus, challenges []challenge, log *slog.Logger) error {
+func sendChallenges(ctx context.Context, send rpc.Transport, members []survey.Node, challenges []challenge, log *slog.Logger) error {
 	var nodes []string
 	for _, x := range members {
 		nodes = append(nodes, x.Name)

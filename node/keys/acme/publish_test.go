@@ -6,13 +6,13 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"quorumta/cluster"
+	"quorumta/cluster/survey"
 )
 
 // A member that has just started gets every challenge, and one that hangs costs the order a single timeout.
 func TestChallengesReachEveryResponsiveMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		members := []cluster.NodeStatus{{Name: "running", Alive: true}, {Name: "starting"}, {Name: "hung", Alive: true}}
+		members := []survey.Node{{Name: "running", Alive: true}, {Name: "starting"}, {Name: "hung", Alive: true}}
 		calls := map[string]*int{"running": new(int), "starting": new(int), "hung": new(int)}
 		call := func(ctx context.Context, node, _ string, _ []byte) ([]byte, error) {
 			*calls[node]++

@@ -17,7 +17,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/crypto/acme"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 )
 
 // This file implements ACME Renewal Information (RFC 9773), which package acme of x/crypto lacks.
@@ -67,7 +67,7 @@ func certificateID(leaf *x509.Certificate) string {
 
 // refresh returns the CA's current advice about leaf. After an error, it returns a with a new time for the next
 // query.
-func (a advice) refresh(ctx context.Context, ca *config.ACME, leaf *x509.Certificate, now time.Time) (advice, error) {
+func (a advice) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Certificate, now time.Time) (advice, error) {
 	a.next = now.Add(adviceRetry)
 	transport, err := newTransport(ca)
 	if err != nil {

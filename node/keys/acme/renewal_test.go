@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 )
 
@@ -52,7 +51,7 @@ func TestRenewalInformation(t *testing.T) {
 			fmt.Fprint(w, step.body)
 		})
 		s := httptest.NewServer(mux)
-		got, err := a.refresh(t.Context(), &config.ACME{Directory: s.URL + "/directory"}, exampleLeaf, now)
+		got, err := a.refresh(t.Context(), &value.ACME{Directory: s.URL + "/directory"}, exampleLeaf, now)
 		s.Close()
 		inWindow := !got.renewAt.Before(got.window.Start) && got.renewAt.Before(got.window.End)
 		if (err != nil) != step.fails || got.renewAt.Equal(a.renewAt) == step.moves || !inWindow || got.next.Sub(now) != step.next {

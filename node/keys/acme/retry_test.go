@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/node/keys/authority"
 )
 
@@ -53,7 +53,7 @@ func busyCA(t *testing.T, at string, status int, retry, body string) *acme.Clien
 	if err != nil {
 		t.Fatal(err)
 	}
-	client, err := newClient(&config.ACME{Directory: s.URL + "/directory"}, key)
+	client, err := newClient(&value.ACME{Directory: s.URL + "/directory"}, key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestOrderHonorsRetryAfter(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		client := busyCA(t, x.at, x.status, "3600", x.body)
-		err := register(ctx, client, &config.ACME{})
+		err := register(ctx, client, &value.ACME{})
 		if err == nil {
 			o := order{client: client, kind: http01, publish: func(context.Context, []challenge) error { return nil }}
 			_, err = o.obtainCertificate(ctx, []string{"mx.corp.example"})

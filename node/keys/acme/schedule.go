@@ -7,8 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cluster"
-	"quorumta/internal/config"
+	"quorumta/cluster/control"
 	"quorumta/internal/config/value"
 )
 
@@ -61,7 +60,7 @@ func (k *Keeper) isOrderer() bool {
 }
 
 // maintain orders a certificate if that is due.
-func (k *Keeper) maintain(ctx context.Context, wanted *config.ACME, x value.Issued) {
+func (k *Keeper) maintain(ctx context.Context, wanted *value.ACME, x value.Issued) {
 	h := k.state(x.Name)
 	if h.number != 0 && h.directory == wanted.Directory && !time.Now().Before(h.advice.next) {
 		k.refreshAdvice(ctx, wanted, x.Name, &h)
@@ -84,11 +83,11 @@ func (k *Keeper) recordDirectory(ctx context.Context, name, directory string) er
 	if err != nil || directoryOf(text) != "" {
 		return err
 	}
-	return k.o.Node.Keep(ctx, cluster.Item{Name: x.Name, Label: x.Label, By: k.o.Node.Name()}, withDirectory(text, directory), x.Number, 1)
+	return k.o.Node.Keep(ctx, control.Item{Name: x.Name, Label: x.Label, By: k.o.Node.Name()}, withDirectory(text, directory), x.Number, 1)
 }
 
 // refreshAdvice asks the CA when to renew the named certificate, whose state is h.
-func (k *Keeper) refreshAdvice(ctx context.Context, wanted *config.ACME, name string, h *certState) {
+func (k *Keeper) refreshAdvice(ctx context.Context, wanted *value.ACME, name string, h *certState) {
 	a, err := h.advice.refresh(ctx, wanted, h.pair.Leaf, time.Now())
 	switch {
 	case ctx.Err() != nil:

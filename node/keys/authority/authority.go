@@ -30,9 +30,6 @@ const (
 	certificateLifetime = 5 * 365 * 24 * time.Hour
 )
 
-// Administrator is the name in the admin certificate that init writes. No node may use it.
-const Administrator = control.FirstAdministrator
-
 // Authority is a CA certificate with its private key.
 type Authority struct {
 	cert *x509.Certificate

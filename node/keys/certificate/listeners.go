@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/node/keys/acme"
 )
 
@@ -75,7 +76,7 @@ func (ls Listeners) Follow(list []config.Certificate) (matches bool) {
 }
 
 // WithIssued returns a copy of ls that also has the ACME certificates in section, which may be nil.
-func (ls Listeners) WithIssued(section *config.ACME) Listeners {
+func (ls Listeners) WithIssued(section *value.ACME) Listeners {
 	if section == nil || ls.issued == nil {
 		return ls
 	}
@@ -88,7 +89,7 @@ func (ls Listeners) WithIssued(section *config.ACME) Listeners {
 
 // Listener returns the TLS configuration of l, or nil if it has no certificate. A client certificate may be
 // requested, but never causes a rejection.
-func (ls Listeners) Listener(l *config.Listener) *tls.Config {
+func (ls Listeners) Listener(l *value.Listener) *tls.Config {
 	presented := ls.Server(l.Certificate)
 	if presented == nil {
 		return nil

@@ -92,9 +92,9 @@ func TestObsoleteTLSWorksOnlyWhereEnabled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	usual, devices := &config.Listener{}, &config.Listener{TLS: &value.ListenerTLS{Min: "1.0", Ciphers: []string{"TLS_RSA_WITH_AES_128_CBC_SHA"}}}
+	usual, devices := &value.Listener{}, &value.Listener{TLS: &value.ListenerTLS{Min: "1.0", Ciphers: []string{"TLS_RSA_WITH_AES_128_CBC_SHA"}}}
 	for _, version := range []uint16{tls.VersionTLS10, tls.VersionTLS12} {
-		for _, l := range []*config.Listener{usual, devices} {
+		for _, l := range []*value.Listener{usual, devices} {
 			client, server := net.Pipe()
 			done := make(chan error, 1)
 			go func() { done <- tls.Server(server, all.Listener(l)).Handshake(); _ = server.Close() }()

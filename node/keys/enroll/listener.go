@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 )
 
 // Ways returns the settings of l for Listener.More. The values are JSON, which is valid YAML.
-func Ways(l *config.Listener) map[string]string {
+func Ways(l *value.Listener) map[string]string {
 	more := map[string]string{}
 	set := func(key string, value any, is bool) {
 		if text, err := json.Marshal(value); is && err == nil {

@@ -201,8 +201,8 @@ func (reg *Registrar) validateApplicant(r *Request, key crypto.PublicKey) error 
 	if m.Name == "" {
 		m.Name = firstFreeName(reg.Roster.Members())
 	}
-	if !config.IsNodeName(m.Name) || m.Name == authority.Administrator {
-		return refuse("invalid node name %q: use letters, digits, - and _ (%q is reserved)", m.Name, authority.Administrator)
+	if !config.IsNodeName(m.Name) || m.Name == control.FirstAdministrator {
+		return refuse("invalid node name %q: use letters, digits, - and _ (%q is reserved)", m.Name, control.FirstAdministrator)
 	}
 	return nil
 }
@@ -211,7 +211,7 @@ func (reg *Registrar) validateApplicant(r *Request, key crypto.PublicKey) error 
 // certificate for that host could impersonate it.
 func (reg *Registrar) conflictingName(host, own string) string {
 	host = strings.ToLower(strings.TrimRight(host, "."))
-	for _, name := range append(slices.Sorted(maps.Keys(reg.Roster.Members())), authority.Administrator) {
+	for _, name := range append(slices.Sorted(maps.Keys(reg.Roster.Members())), control.FirstAdministrator) {
 		if name != own && strings.ToLower(name) == host {
 			return name
 		}
@@ -235,7 +235,7 @@ func (reg *Registrar) verifyCertificate(r *Request, key crypto.PublicKey) error 
 	if own, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !ok || !own.Equal(key) {
 		return refuse("the join request is not signed with the certificate's key")
 	}
-	if cert.Subject.CommonName != r.Member.Name || r.Member.Name == authority.Administrator {
+	if cert.Subject.CommonName != r.Member.Name || r.Member.Name == control.FirstAdministrator {
 		return refuse("the certificate belongs to %q, not to %q: use the node's own certificate", cert.Subject.CommonName, r.Member.Name)
 	}
 	if _, has := reg.Roster.Members()[r.Member.Name]; !has {

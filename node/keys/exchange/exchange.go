@@ -307,7 +307,7 @@ func (e *Exchange) Signers(ctx context.Context) (names []string) {
 		if !x.Alive {
 			continue
 		}
-		if hasKey, err := methodHasKey.Call(ctx, e.Node.Call, x.Name, struct{}{}); hasKey || errors.Is(err, cluster.ErrNoMethod) {
+		if hasKey, err := methodHasKey.Call(ctx, e.Node.Call, x.Name, struct{}{}); hasKey || errors.Is(err, rpc.ErrNoMethod) {
 			names = append(names, x.Name)
 		}
 	}

@@ -225,7 +225,7 @@ func impersonatesOther(m control.Map, own, host string) bool {
 	named := func(name string) bool {
 		return name != own && strings.EqualFold(strings.TrimRight(host, "."), name)
 	}
-	return named(authority.Administrator) || slices.ContainsFunc(m.Members, func(x control.Member) bool { return named(x.Name) })
+	return named(control.FirstAdministrator) || slices.ContainsFunc(m.Members, func(x control.Member) bool { return named(x.Name) })
 }
 
 // Renew renews the certificate of one member, or of all if node is "". Failures are reported per member in the

@@ -11,7 +11,6 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/delivery/oauth"
 )
@@ -103,7 +102,7 @@ func (c *client) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, start := c.o.Cluster.MapChanged(), time.Now()
 		wait, err := c.step(ctx, work)
-		if errors.Is(err, cluster.ErrVersionConflict) {
+		if errors.Is(err, control.ErrVersionConflict) {
 			err = nil // another node was faster
 		}
 		c.updateStatus(func(s *status) { s.lastErr = err })

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorumta/cluster"
+	"quorumta/cluster/control"
 	"quorumta/node/internal/secretfile"
 )
 
@@ -106,12 +106,12 @@ func (s *store) read(ctx context.Context) error {
 	return nil
 }
 
-// write replaces the record that was last read. It fails with cluster.ErrVersionConflict if another node wrote
+// write replaces the record that was last read. It fails with control.ErrVersionConflict if another node wrote
 // first.
 func (s *store) write(ctx context.Context, r record) error {
 	text, err := json.Marshal(r)
 	if err == nil {
-		err = s.o.Cluster.Keep(ctx, cluster.Item{Name: itemPrefix + s.name, By: s.o.Name}, text, s.number, 1)
+		err = s.o.Cluster.Keep(ctx, control.Item{Name: itemPrefix + s.name, By: s.o.Name}, text, s.number, 1)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot store OAuth token in the cluster: %w", err)

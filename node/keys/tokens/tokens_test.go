@@ -351,7 +351,7 @@ func TestOnlyPersistentClusterErrorIsLogged(t *testing.T) {
 			t.Fatal(err)
 		}
 		storeFor := func(content []byte, d time.Duration) {
-			if err := b.node.Keep(t.Context(), cluster.Item{Name: name}, content, b.node.Map().Newest(name).Number, 1); err != nil {
+			if err := b.node.Keep(t.Context(), control.Item{Name: name}, content, b.node.Map().Newest(name).Number, 1); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(d)

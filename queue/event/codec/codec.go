@@ -11,9 +11,6 @@ import (
 // ErrMalformed is wrapped by decoding errors: the input is not a canonical encoding.
 var ErrMalformed = errors.New("malformed queue data")
 
-// Number is a field number, starting at 1. It is never reused with another meaning.
-type Number = protowire.Number
-
 // Fields encodes or decodes a struct, field by field. Its methods must be called in ascending order of field
 // numbers. When decoding, the variable of an absent field stays zero, and nothing more is read after the first
 // error.
@@ -104,7 +101,7 @@ func Get[T any](f *Fields, b []byte, v *T, describe func(*Fields, *T)) error {
 func (f *Fields) Reading() bool { return f.reading }
 
 // Next returns the number of the next field in the input, or 0 at the end.
-func (f *Fields) Next() Number {
+func (f *Fields) Next() protowire.Number {
 	if f.err != nil || len(f.b) == 0 {
 		return 0
 	}
@@ -123,7 +120,7 @@ func (f *Fields) Refuse(err error) {
 }
 
 // failMalformed stops decoding with an ErrMalformed about field n.
-func (f *Fields) failMalformed(n Number, problem string) {
+func (f *Fields) failMalformed(n protowire.Number, problem string) {
 	f.Refuse(fmt.Errorf("%w: field %d %s", ErrMalformed, n, problem))
 }
 
@@ -140,9 +137,9 @@ func (f *Fields) checkEnd() {
 }
 
 // consumeTag consumes the tag of field n and returns true if that field comes next.
-func (f *Fields) consumeTag(n Number, want protowire.Type) bool {
+func (f *Fields) consumeTag(n protowire.Number, want protowire.Type) bool {
 	// Most fields are absent, which the first byte of the next tag shows: it has the low four bits of the number.
-	if len(f.b) == 0 || Number(f.b[0]>>3)&15 != n&15 || f.err != nil {
+	if len(f.b) == 0 || protowire.Number(f.b[0]>>3)&15 != n&15 || f.err != nil {
 		return false
 	}
 	if n < 16 && f.b[0] == byte(protowire.EncodeTag(n, want)) {
@@ -162,7 +159,7 @@ func (f *Fields) consumeTag(n Number, want protowire.Type) bool {
 }
 
 // varint encodes or decodes a number and returns it. Zero is omitted.
-func (f *Fields) varint(n Number, v uint64) uint64 {
+func (f *Fields) varint(n protowire.Number, v uint64) uint64 {
 	if !f.reading {
 		if v != 0 {
 			f.b = protowire.AppendTag(f.b, n, protowire.VarintType)
@@ -181,7 +178,7 @@ func (f *Fields) varint(n Number, v uint64) uint64 {
 }
 
 // readVarint consumes a varint, which must have its shortest form.
-func (f *Fields) readVarint(n Number) uint64 {
+func (f *Fields) readVarint(n protowire.Number) uint64 {
 	if b := f.b; len(b) > 0 && b[0] < 0x80 {
 		f.b = b[1:]
 		return uint64(b[0])
@@ -197,7 +194,7 @@ func (f *Fields) readVarint(n Number) uint64 {
 
 // readLengthPrefixed consumes the length and bytes of a field whose tag has been consumed. It checks the
 // length against the input and does not allocate.
-func (f *Fields) readLengthPrefixed(n Number) []byte {
+func (f *Fields) readLengthPrefixed(n protowire.Number) []byte {
 	size := f.readVarint(n)
 	if f.err != nil {
 		return nil
@@ -224,7 +221,7 @@ func (f *Fields) sharedString(part []byte) string {
 
 // beginField starts a field of unknown length and returns the offset of its value for endField. It reserves one
 // byte for the length, which is usually enough.
-func (f *Fields) beginField(n Number) int {
+func (f *Fields) beginField(n protowire.Number) int {
 	f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
 	f.b = append(f.b, 0)
 	return len(f.b)

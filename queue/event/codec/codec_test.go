@@ -190,9 +190,13 @@ func TestErrorsNameTheField(t *testing.T) {
 
 // Input that is not the encoding of any value is rejected with a reason.
 func TestMalformedInputIsRejected(t *testing.T) {
-	tag := func(n Number, kind protowire.Type) []byte { return protowire.AppendTag(nil, n, kind) }
-	number := func(n Number, x uint64) []byte { return protowire.AppendVarint(tag(n, protowire.VarintType), x) }
-	bytesOf := func(n Number, b ...byte) []byte { return protowire.AppendBytes(tag(n, protowire.BytesType), b) }
+	tag := func(n protowire.Number, kind protowire.Type) []byte { return protowire.AppendTag(nil, n, kind) }
+	number := func(n protowire.Number, x uint64) []byte {
+		return protowire.AppendVarint(tag(n, protowire.VarintType), x)
+	}
+	bytesOf := func(n protowire.Number, b ...byte) []byte {
+		return protowire.AppendBytes(tag(n, protowire.BytesType), b)
+	}
 	for _, c := range []struct {
 		b        []byte
 		wantText string

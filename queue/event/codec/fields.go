@@ -19,10 +19,10 @@ func assign[T any](f *Fields, v *T, decoded T) {
 }
 
 // Uint64 encodes or decodes field n as a varint.
-func (f *Fields) Uint64(n Number, v *uint64) { assign(f, v, f.varint(n, *v)) }
+func (f *Fields) Uint64(n protowire.Number, v *uint64) { assign(f, v, f.varint(n, *v)) }
 
 // Uint32 encodes or decodes field n as a varint of at most 32 bits.
-func (f *Fields) Uint32(n Number, v *uint32) {
+func (f *Fields) Uint32(n protowire.Number, v *uint32) {
 	x := f.varint(n, uint64(*v))
 	if x > math.MaxUint32 {
 		f.failMalformed(n, "has a value of more than 32 bits")
@@ -32,16 +32,16 @@ func (f *Fields) Uint32(n Number, v *uint32) {
 }
 
 // Int64 encodes or decodes field n as a two's complement varint.
-func (f *Fields) Int64(n Number, v *int64) { assign(f, v, int64(f.varint(n, uint64(*v)))) }
+func (f *Fields) Int64(n protowire.Number, v *int64) { assign(f, v, int64(f.varint(n, uint64(*v)))) }
 
 // Int encodes or decodes field n like Int64.
-func (f *Fields) Int(n Number, v *int) { assign(f, v, int(f.varint(n, uint64(*v)))) }
+func (f *Fields) Int(n protowire.Number, v *int) { assign(f, v, int(f.varint(n, uint64(*v)))) }
 
 // Byte encodes or decodes field n as a varint of at most 8 bits.
-func (f *Fields) Byte(n Number, v *byte) { Enum(f, n, v, math.MaxUint8) }
+func (f *Fields) Byte(n protowire.Number, v *byte) { Enum(f, n, v, math.MaxUint8) }
 
 // Bool encodes or decodes field n as the varint 1; false is omitted.
-func (f *Fields) Bool(n Number, v *bool) {
+func (f *Fields) Bool(n protowire.Number, v *bool) {
 	var x byte
 	if *v {
 		x = 1
@@ -51,7 +51,7 @@ func (f *Fields) Bool(n Number, v *bool) {
 }
 
 // Fixed64 encodes or decodes field n as eight bytes, which suits random numbers.
-func (f *Fields) Fixed64(n Number, v *uint64) {
+func (f *Fields) Fixed64(n protowire.Number, v *uint64) {
 	if !f.reading {
 		if *v != 0 {
 			f.b = protowire.AppendTag(f.b, n, protowire.Fixed64Type)
@@ -73,7 +73,7 @@ func (f *Fields) Fixed64(n Number, v *uint64) {
 
 // Time encodes or decodes field n as a varint of milliseconds since 1970. The zero time and times up to the
 // epoch are omitted. Decoded times are in UTC.
-func (f *Fields) Time(n Number, v *time.Time) {
+func (f *Fields) Time(n protowire.Number, v *time.Time) {
 	ms := uint64(min(max(v.UnixMilli(), 0), maxMillis))
 	ms = f.varint(n, ms)
 	if !f.reading || ms == 0 {
@@ -87,12 +87,12 @@ func (f *Fields) Time(n Number, v *time.Time) {
 }
 
 // Duration encodes or decodes field n as an Int64 of nanoseconds.
-func (f *Fields) Duration(n Number, v *time.Duration) {
+func (f *Fields) Duration(n protowire.Number, v *time.Duration) {
 	assign(f, v, time.Duration(f.varint(n, uint64(*v))))
 }
 
 // Bytes encodes or decodes field n as a byte slice. A decoded slice shares memory with the input.
-func (f *Fields) Bytes(n Number, v *[]byte) {
+func (f *Fields) Bytes(n protowire.Number, v *[]byte) {
 	if !f.reading {
 		if len(*v) == 0 {
 			return
@@ -112,7 +112,7 @@ func (f *Fields) Bytes(n Number, v *[]byte) {
 }
 
 // readBytes decodes a byte field, which must not be empty. It returns nil if the field is absent.
-func (f *Fields) readBytes(n Number) []byte {
+func (f *Fields) readBytes(n protowire.Number) []byte {
 	if !f.consumeTag(n, protowire.BytesType) {
 		return nil
 	}
@@ -125,7 +125,7 @@ func (f *Fields) readBytes(n Number) []byte {
 }
 
 // Array encodes or decodes a fixed-length byte array, passed as a slice. An array of zeros is omitted.
-func (f *Fields) Array(n Number, array []byte) {
+func (f *Fields) Array(n protowire.Number, array []byte) {
 	if !f.reading {
 		if !allZero(array) {
 			f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
@@ -154,7 +154,7 @@ func allZero(b []byte) bool {
 }
 
 // Uint32s encodes or decodes field n as packed varints.
-func (f *Fields) Uint32s(n Number, v *[]uint32) {
+func (f *Fields) Uint32s(n protowire.Number, v *[]uint32) {
 	if !f.reading {
 		if len(*v) == 0 {
 			return
@@ -195,7 +195,7 @@ func countVarints(packed []byte) int {
 }
 
 // String encodes or decodes field n as a string, which need not be UTF-8.
-func String[T ~string](f *Fields, n Number, v *T) {
+func String[T ~string](f *Fields, n protowire.Number, v *T) {
 	if !f.reading {
 		if len(*v) != 0 {
 			f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
@@ -209,7 +209,7 @@ func String[T ~string](f *Fields, n Number, v *T) {
 }
 
 // Strings encodes or decodes a list of strings or byte slices, including empty ones. Decoding copies them.
-func Strings[T ~string | ~[]byte](f *Fields, n Number, v *[]T) {
+func Strings[T ~string | ~[]byte](f *Fields, n protowire.Number, v *[]T) {
 	if !f.reading {
 		for _, s := range *v {
 			f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
@@ -229,7 +229,7 @@ func Strings[T ~string | ~[]byte](f *Fields, n Number, v *[]T) {
 }
 
 // Enum encodes or decodes field n as a varint. Decoding rejects values above limit.
-func Enum[T ~uint8](f *Fields, n Number, v *T, limit T) {
+func Enum[T ~uint8](f *Fields, n protowire.Number, v *T, limit T) {
 	x := f.varint(n, uint64(*v))
 	if f.reading && x > uint64(limit) {
 		f.failMalformed(n, "has an unknown value")
@@ -239,7 +239,7 @@ func Enum[T ~uint8](f *Fields, n Number, v *T, limit T) {
 }
 
 // Message encodes or decodes a nested struct. An empty struct is omitted.
-func Message[T any](f *Fields, n Number, v *T, describe func(*Fields, *T)) {
+func Message[T any](f *Fields, n protowire.Number, v *T, describe func(*Fields, *T)) {
 	if f.reading {
 		if !f.consumeTag(n, protowire.BytesType) {
 			return
@@ -263,7 +263,7 @@ func Message[T any](f *Fields, n Number, v *T, describe func(*Fields, *T)) {
 
 // Always is like Message, but also writes an empty struct, for fields whose presence has meaning. It reports
 // whether the field was present.
-func (f *Fields) Always(n Number, describe func(*Fields)) bool {
+func (f *Fields) Always(n protowire.Number, describe func(*Fields)) bool {
 	if f.reading {
 		if !f.consumeTag(n, protowire.BytesType) {
 			return false
@@ -278,7 +278,7 @@ func (f *Fields) Always(n Number, describe func(*Fields)) bool {
 }
 
 // List encodes or decodes a list of structs, including empty ones.
-func List[T any](f *Fields, n Number, v *[]T, describe func(*Fields, *T)) {
+func List[T any](f *Fields, n protowire.Number, v *[]T, describe func(*Fields, *T)) {
 	if f.reading {
 		if count := f.countRepeated(n); count > 0 {
 			*v = make([]T, 0, count)
@@ -300,7 +300,7 @@ func List[T any](f *Fields, n Number, v *[]T, describe func(*Fields, *T)) {
 }
 
 // countRepeated counts the complete length-delimited fields with number n that come next in the input.
-func (f *Fields) countRepeated(n Number) int {
+func (f *Fields) countRepeated(n protowire.Number) int {
 	if f.err != nil {
 		return 0
 	}
@@ -320,7 +320,7 @@ func (f *Fields) countRepeated(n Number) int {
 }
 
 // decodeNested decodes the struct in body, the value of field n.
-func (f *Fields) decodeNested(n Number, body []byte, describe func(*Fields)) {
+func (f *Fields) decodeNested(n protowire.Number, body []byte, describe func(*Fields)) {
 	if f.err != nil {
 		return
 	}

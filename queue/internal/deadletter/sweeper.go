@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/clock"
@@ -108,7 +109,7 @@ func (s *Sweeper) Run(ctx context.Context, l Leader) {
 			swept = waiting
 		}
 		report(int64(s.count(l).DeadLetters))
-		if !clock.Pause(ctx, minPause) {
+		if !ctxtime.Sleep(ctx, minPause) {
 			return
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
+	"quorumta/cluster/store/raftlog"
+	"quorumta/cluster/store/snapshot"
 )
 
 const (
@@ -22,9 +24,9 @@ const (
 
 // History tracks one replica's history. It is safe for concurrent use.
 type History struct {
-	log       *store.Log
+	log       *raftlog.Log
 	state     *store.State
-	snapshots *store.Snapshots
+	snapshots *snapshot.Store
 
 	mu      sync.Mutex // guards the rest
 	starts  []Start    // of committed terms, sorted; replaced and never modified
@@ -33,7 +35,7 @@ type History struct {
 }
 
 // Open loads a replica's history.
-func Open(log *store.Log, state *store.State, snapshots *store.Snapshots) (*History, error) {
+func Open(log *raftlog.Log, state *store.State, snapshots *snapshot.Store) (*History, error) {
 	h := &History{log: log, state: state, snapshots: snapshots}
 	// A read error fails the store, so any other error means that the key is missing.
 	if stored, err := log.Get([]byte(startsKey)); err == nil {

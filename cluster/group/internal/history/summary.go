@@ -8,15 +8,11 @@
 package history
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/hashicorp/raft"
 )
-
-// ErrDiverged means that a replica's entries contradict those of the shard's other replicas.
-var ErrDiverged = errors.New("the replica has diverged from the others")
 
 // Entry identifies a log entry.
 type Entry struct {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/system/keepalived"
 )
 
@@ -95,7 +96,7 @@ func TestSettingsOfTheNode(t *testing.T) {
 	} {
 		var f config.File
 		f.Admin.Metrics = c.metrics
-		f.Listeners = []config.Listener{{Address: "/run/quorumta/sendmail"}, {Address: c.listener}}
+		f.Listeners = []value.Listener{{Address: "/run/quorumta/sendmail"}, {Address: c.listener}}
 		s := Setup{port: "25"}
 		err := s.useConfig(&f)
 		if got := fmt.Sprintln(s.Metrics, s.port, err); !strings.Contains(got, c.want) {

@@ -9,6 +9,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/system/keepalived"
+	"quorumta/mail"
 )
 
 // PrintRestoreAdvice names the floating addresses in a backup, and the command that sets up each. A restore does not take
@@ -23,6 +24,6 @@ func PrintRestoreAdvice(w io.Writer, routerIDs map[string]int, config string) {
 		line := fmt.Sprintf("the cluster had the floating address %s, which a restore does not set up; "+
 			"once the old nodes are gone, run quorumta cluster floating-address %s%s on each new node, or devices cannot connect",
 			address, keepalived.Arguments(address, routerIDs[address]), flag)
-		fmt.Fprintln(w, console.OneLine(line))
+		fmt.Fprintln(w, mail.Printable(line))
 	}
 }

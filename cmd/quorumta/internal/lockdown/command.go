@@ -16,6 +16,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/clients"
+	"quorumta/mail"
 )
 
 // Command is the command line of "quorumta clients".
@@ -67,7 +68,7 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 			err = printTable(s.Out, list.Clients)
 		}
 		for _, note := range notes {
-			fmt.Fprintln(s.Err, console.OneLine(note))
+			fmt.Fprintln(s.Err, mail.Printable(note))
 		}
 		return err
 	})
@@ -83,8 +84,8 @@ func printTable(out io.Writer, list []api.MailClient) error {
 	for i := range list {
 		c := &list[i]
 		login := cmp.Or(c.Credential(), "-")
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", cmp.Or(c.Address, "local"), console.OneLine(displayName(c)), console.OneLine(login), c.TLSUse(),
-			c.Messages, c.Recipients, c.Last.Local().Format("2006-01-02 15:04"), console.OneLine(cmp.Or(c.Owner, "-")), console.OneLine(summarizeSenders(c.Senders)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", cmp.Or(c.Address, "local"), mail.Printable(displayName(c)), mail.Printable(login), c.TLSUse(),
+			c.Messages, c.Recipients, c.Last.Local().Format("2006-01-02 15:04"), mail.Printable(cmp.Or(c.Owner, "-")), mail.Printable(summarizeSenders(c.Senders)))
 	}
 	return w.Flush()
 }

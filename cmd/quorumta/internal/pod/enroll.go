@@ -11,10 +11,10 @@ import (
 	"strconv"
 	"time"
 
-	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/kube"
 	"quorumta/internal/admin/token"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/version"
 	"quorumta/node/founding/setup"
 	"quorumta/queue/event"
 )
@@ -127,7 +127,7 @@ func (p *preparation) joinWithCertificate(ctx context.Context, dir string) error
 	}
 	attempt, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	if _, err := setup.Rejoin(attempt, f, console.Version(), event.Newest); err != nil {
+	if _, err := setup.Rejoin(attempt, f, version.String(), event.Newest); err != nil {
 		return err
 	}
 	p.withdrawRequest(ctx)
@@ -170,7 +170,7 @@ func (p *preparation) redeem(ctx context.Context, g grant, dir string) error {
 	}
 	n := setup.Newcomer{
 		Cluster: g.Address, Token: t, Dir: filepath.Dir(dir), Name: p.Node, Host: host, Port: port, Hostname: p.file.Hostname,
-		Zone: p.file.Cluster.Zone, Version: console.Version(), Level: event.Newest, Now: time.Now(),
+		Zone: p.file.Cluster.Zone, Version: version.String(), Level: event.Newest, Now: time.Now(),
 	}
 	if n.Zone == "" {
 		n.Zone = p.zone

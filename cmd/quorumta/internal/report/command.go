@@ -15,6 +15,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // Command is the command line of "quorumta report".
@@ -47,7 +48,7 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 			return printTable(s.Out, report, c.Daily)
 		}
 		for _, reason := range report.Missing {
-			fmt.Fprintln(s.Err, "the report is incomplete:", console.OneLine(reason))
+			fmt.Fprintln(s.Err, "the report is incomplete:", mail.Printable(reason))
 		}
 		return report.WriteCSV(s.Out, c.Daily)
 	})
@@ -60,9 +61,9 @@ func printTable(out io.Writer, report *api.MonthlyReport, daily bool) error {
 	if len(report.Selected) > 0 {
 		title += " from " + strings.Join(report.Selected, ", ")
 	}
-	fmt.Fprintln(w, console.OneLine(title)+". All columns but MESSAGES count recipients.")
+	fmt.Fprintln(w, mail.Printable(title)+". All columns but MESSAGES count recipients.")
 	for _, caveat := range report.Caveats() {
-		fmt.Fprintln(w, console.OneLine(caveat))
+		fmt.Fprintln(w, mail.Printable(caveat))
 	}
 	heading := "APPLICATION"
 	rows := report.Applications
@@ -72,7 +73,7 @@ func printTable(out io.Writer, report *api.MonthlyReport, daily bool) error {
 	}
 	fmt.Fprintln(w, "\n"+heading+"\tMESSAGES\tACCEPTED\tDELIVERED\tFAILED\tREMOVED\tQUEUED\tIN 10S\tIN 1M\tIN 1H")
 	for _, r := range append(slices.Clone(rows), report.Total) {
-		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", console.OneLine(cmp.Or(r.Application, r.Day, "TOTAL")),
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", mail.Printable(cmp.Or(r.Application, r.Day, "TOTAL")),
 			r.Messages, r.Accepted, r.Delivered, r.Failed, r.Removed, r.Queued, strings.Join(r.Percentages("%", "-"), "\t"))
 	}
 	return w.Flush()

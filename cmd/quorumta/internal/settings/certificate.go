@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/internal/config/yamledit"
 )
 
@@ -22,7 +23,7 @@ func UncoveredCertificates(f *config.File) (names []string) {
 	}
 	for i := 0; f.ACME != nil && i < len(f.ACME.Certificates); i++ {
 		c := f.ACME.Certificates[i]
-		if !slices.ContainsFunc(c.Names, covers) && slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return l.Certificate == c.Name }) {
+		if !slices.ContainsFunc(c.Names, covers) && slices.ContainsFunc(f.Listeners, func(l value.Listener) bool { return l.Certificate == c.Name }) {
 			names = append(names, c.Name)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"quorumta/internal/config/yamledit"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/textfile"
+	"quorumta/mail"
 	"quorumta/node/founding/setup"
 )
 
@@ -88,7 +89,7 @@ func (d *draft) loadRecord(r *signingRule) error {
 // in which an import puts the old server's trusted clients, however its rules test them.
 func relayingNets(f *config.File) (names []string) {
 	for _, name := range []string{"loopback", "trusted"} {
-		if slices.ContainsFunc(f.Policy.RCPT, func(r config.Rule) bool {
+		if slices.ContainsFunc(f.Policy.RCPT, func(r value.Rule) bool {
 			return r.Do == "accept" && !r.DryRun && !strings.Contains(r.If, "&&") && slices.Contains(strings.Split(r.If, " || "), "client.ip in nets."+name)
 		}) {
 			names = append(names, name)
@@ -378,7 +379,7 @@ func (c *dkimRemoveCmd) handOver(ctx context.Context, s console.Streams, d *draf
 		return err
 	}
 	for _, reason := range reasons {
-		fmt.Fprintln(s.Err, console.OneLine(reason))
+		fmt.Fprintln(s.Err, mail.Printable(reason))
 	}
 	if !signed && !hasComputed {
 		fmt.Fprintf(s.Err, "mail from %s is now unsigned until it has a published key; check with quorumta test domain %[1]s\n", removed.Domain)

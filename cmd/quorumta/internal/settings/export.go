@@ -13,6 +13,7 @@ import (
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/workingcopy"
+	"quorumta/mail"
 )
 
 // ExportCommand is the command line of "quorumta cluster config export".
@@ -51,7 +52,7 @@ func (c *ExportCommand) Run(s console.Streams) error {
 	}
 	store := fileset.NewStore(config.PushedFilesDir(d.file.Path()))
 	if edited := workingcopy.Open(d.file.Path(), store).Report().Edited; len(edited) > 0 {
-		fmt.Fprintln(s.Err, "the export leaves out the unapplied edits of", console.OneLine(strings.Join(edited, ", ")))
+		fmt.Fprintln(s.Err, "the export leaves out the unapplied edits of", mail.Printable(strings.Join(edited, ", ")))
 	}
 	secrets := dir.Secrets()
 	err = errors.Join(dir.CopyTo(c.Directory), writeBase(c.Directory, base), os.WriteFile(filepath.Join(c.Directory, fileset.MainFile), text, 0o600))
@@ -59,7 +60,7 @@ func (c *ExportCommand) Run(s console.Streams) error {
 		return errors.Join(fmt.Errorf("cannot export the node's configuration: %w", err), os.RemoveAll(c.Directory))
 	}
 	if len(secrets) > 0 {
-		fmt.Fprintln(s.Out, "Git ignores these secrets, so add them to a checkout before you push it:", console.OneLine(strings.Join(secrets, ", ")))
+		fmt.Fprintln(s.Out, "Git ignores these secrets, so add them to a checkout before you push it:", mail.Printable(strings.Join(secrets, ", ")))
 	}
 	_, err = fmt.Fprintf(s.Out, "exported the configuration; edit it, then run quorumta cluster config push %s\n", c.Directory)
 	return err

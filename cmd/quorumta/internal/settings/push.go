@@ -15,6 +15,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/mail"
 )
 
 const (
@@ -229,7 +230,7 @@ func reportPush(w io.Writer, done *api.PushAnswer) error {
 		case n.Active:
 			active = append(active, n.Name)
 			if n.Error != "" {
-				fmt.Fprintln(w, n.Name+":", console.OneLine(n.Error))
+				fmt.Fprintln(w, n.Name+":", mail.Printable(n.Error))
 			}
 		case n.Down && done.Pushed.Number != 0:
 			fmt.Fprintln(w, n.Name, "is not responding; it will apply the change when it returns")

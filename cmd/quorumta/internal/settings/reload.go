@@ -8,6 +8,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // ReloadCommand implements "quorumta reload", which unlike SIGHUP reports the result.
@@ -49,14 +50,14 @@ func (c *ReloadCommand) RunWithPreview(ctx context.Context, s console.Streams, p
 			defer fmt.Fprintln(s.Err, "restart the node to apply changes to", strings.Join(r.Restart, " "))
 		}
 		for _, line := range r.Edits.Warnings() {
-			fmt.Fprintln(s.Err, console.OneLine(line))
+			fmt.Fprintln(s.Err, mail.Printable(line))
 		}
 		if r.AffectsOtherNodes {
 			fmt.Fprintln(s.Err, "edits to routing and delivery also affect other nodes' mail in the shards that this node leads, now or after a failover; "+
 				"to try an edit without affecting mail, use quorumta test address or quorumta apply --since 24h instead of reload")
 		}
 		if r.Changed == 0 && len(r.Unapplied) > 0 {
-			_, err := fmt.Fprintln(s.Out, "this node uses its own version of", console.OneLine(strings.Join(r.Unapplied, ", ")))
+			_, err := fmt.Fprintln(s.Out, "this node uses its own version of", mail.Printable(strings.Join(r.Unapplied, ", ")))
 			return err
 		}
 		if r.Changed == 0 {
@@ -78,7 +79,7 @@ func ReportUselessLines(w io.Writer, lines []string) error {
 		return nil
 	}
 	for _, line := range lines {
-		fmt.Fprintln(w, console.OneLine(line))
+		fmt.Fprintln(w, mail.Printable(line))
 	}
 	fmt.Fprintln(w, "these new lines do not work as they are written, but do not hold back the rest of their tables; correct or remove them")
 	return console.ErrSaid

@@ -344,7 +344,7 @@ func (c *userListCmd) Run(s console.Streams) error {
 		return console.PrintJSON(s.Out, map[string][]string{"users": names})
 	}
 	for _, name := range names {
-		if _, err := fmt.Fprintln(s.Out, console.OneLine(name)); err != nil {
+		if _, err := fmt.Fprintln(s.Out, mail.Printable(name)); err != nil {
 			return err
 		}
 	}

@@ -15,8 +15,8 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/security/clientlimit"
-	"quorumta/internal/security/login"
 	"quorumta/internal/security/login/lockout"
+	"quorumta/mail"
 )
 
 // The stored values of the viewer, operator and admin roles, as in the admin API. A user with neither a role
@@ -93,7 +93,7 @@ func (t ticket) matches(entry string) bool {
 	case t.Unverified, !named && (group != entry || t.SelfAsserted):
 		return false
 	}
-	return t.Name != "" && login.Fold(user) == login.Fold(t.Name)
+	return t.Name != "" && mail.FoldLogin(user) == mail.FoldLogin(t.Name)
 }
 
 // entries returns the entries of all roles and teams.

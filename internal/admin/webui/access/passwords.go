@@ -20,6 +20,7 @@ import (
 	"quorumta/internal/security/login"
 	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
+	"quorumta/mail"
 )
 
 // File is a password file with one NAME:HASH per line, as written by htpasswd or with "openssl passwd". It is
@@ -83,7 +84,7 @@ func ReadHashes(text []byte) (map[string]string, error) {
 		if !ok {
 			name, hash, ok = strings.Cut(line, " ")
 		}
-		name, hash = login.Fold(name), strings.TrimSpace(hash)
+		name, hash = mail.FoldLogin(name), strings.TrimSpace(hash)
 		switch {
 		case !ok || name == "" || hash == "":
 			errs = append(errs, fmt.Errorf("line %d: expected NAME:HASH; generate a hash with openssl passwd -6", n))
@@ -116,7 +117,7 @@ func (f *File) lookupHash(name string) (string, error) {
 		f.stamp = stamp
 		f.reportLocked()
 	}
-	return f.hashes[login.Fold(name)], nil
+	return f.hashes[mail.FoldLogin(name)], nil
 }
 
 // Has reports whether the file has a password for the name.
@@ -209,7 +210,7 @@ func (a *Authenticator) RecordedName(typed string) string {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.loggedIn[login.Fold(typed)] {
+	if a.loggedIn[mail.FoldLogin(typed)] {
 		return typed
 	}
 	return unknownUser
@@ -225,14 +226,14 @@ func (a *Authenticator) addLoggedIn(name string) {
 	if a.loggedIn == nil || len(a.loggedIn) >= maxLoggedIn {
 		a.loggedIn = map[string]bool{}
 	}
-	a.loggedIn[login.Fold(name)] = true
+	a.loggedIn[mail.FoldLogin(name)] = true
 }
 
 // checkPassword verifies a password against the file, and then against the other backends. The ticket has no
 // name if the password is wrong.
 func (a *Authenticator) checkPassword(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
 	if f := a.o.Passwords; f != nil {
-		result, err := f.check.Check(ctx, login.Attempt{Login: login.Fold(name), Password: password, Client: client})
+		result, err := f.check.Check(ctx, login.Attempt{Login: mail.FoldLogin(name), Password: password, Client: client})
 		if err != nil || result.Login != "" {
 			return ticket{Name: result.Login, FileFingerprint: f.fingerprint(result.Login)}, err
 		}
@@ -273,7 +274,7 @@ func (a *Authenticator) checkUnlessLockedOut(ctx context.Context, client netip.A
 // a proxy hides the address. That way one client behind the proxy cannot lock out all others.
 func lockoutKey(client netip.Addr, name string) string {
 	if !client.IsValid() {
-		return "name " + login.Fold(name)
+		return "name " + mail.FoldLogin(name)
 	}
 	return clientlimit.AddrKey(client)
 }
