@@ -61,7 +61,7 @@ test:
 # The core packages and one simulated failover. Linking the tests of every package alone takes minutes.
 check:
 	go test -tags $(TAGS) -vet=off -short ./mail ./smtp ./smtp/wire ./queue ./queue/state ./cluster ./delivery
-	go test -tags $(TAGS) -vet=off -run '^TestSurvivingNodesKeepAcceptingMail$$' ./internal/test/sim
+	go test -tags $(TAGS) -vet=off -run '^TestSurvivingNodesKeepAcceptingMail$$' ./test/sim
 
 test-short:
 	go test -tags $(TAGS) -short $(PACKAGES) $(TESTFLAGS)
@@ -105,17 +105,17 @@ race-node:
 
 mutations:
 	$(scratch)
-	go test -tags $(TAGS),mutations -count=1 -timeout 60m -run '^TestMutations$$' ./internal/test/sim $(TESTFLAGS)
+	go test -tags $(TAGS),mutations -count=1 -timeout 60m -run '^TestMutations$$' ./test/sim $(TESTFLAGS)
 
 models:
-	go test -tags $(TAGS) -count=1 -timeout 60m ./internal/test/models -large $(TESTFLAGS)
+	go test -tags $(TAGS) -count=1 -timeout 60m ./test/models -large $(TESTFLAGS)
 
 complexity:
-	$(TEST) ./internal/test/complexity $(TESTFLAGS)
+	$(TEST) ./test/complexity $(TESTFLAGS)
 
 upgrades:
 	$(call binary)
-	$(TEST) -v -run '^TestRollingUpgradeUnderLoad$$' ./internal/test/e2e -all-releases $(TESTFLAGS)
+	$(TEST) -v -run '^TestRollingUpgradeUnderLoad$$' ./test/e2e -all-releases $(TESTFLAGS)
 
 soak:
 	$(call binary)
@@ -123,15 +123,15 @@ soak:
 
 ansible:
 	$(call binary)
-	$(TEST) -run '^TestAnsible' ./internal/test/e2e -ansible $(TESTFLAGS)
+	$(TEST) -run '^TestAnsible' ./test/e2e -ansible $(TESTFLAGS)
 
 active-directory:
 	$(call binary)
-	CI=true $(TEST) -run '^TestExchangeExample$$' ./internal/test/e2e -samba $(TESTFLAGS)
+	CI=true $(TEST) -run '^TestExchangeExample$$' ./test/e2e -samba $(TESTFLAGS)
 
 recipes:
 	$(call binary)
-	CI=true $(TEST) -run '^TestRecipes$$' ./internal/test/e2e -slow-recipes $(TESTFLAGS)
+	CI=true $(TEST) -run '^TestRecipes$$' ./test/e2e -slow-recipes $(TESTFLAGS)
 
 incidents:
 	$(TEST) -run 'Notified$$|^TestAlertOutlives' ./node -incidents $(TESTFLAGS)
@@ -141,8 +141,8 @@ kubernetes:
 	$(call binary)
 	$(if $(KUBERNETES_BIN),export PATH="$(abspath $(KUBERNETES_BIN)):$$PATH")
 	status=0
-	$(TEST) -v -parallel 2 ./internal/test/kubernetes -kubernetes $(TESTFLAGS) || status=1
-	$(TEST) ./cmd/quorumta/internal/pod -helm helm || status=1
+	$(TEST) -v -parallel 2 ./test/kubernetes -kubernetes $(TESTFLAGS) || status=1
+	$(TEST) ./cmd/quorumta/kubecmd -helm helm || status=1
 	exit $$status
 
 # go test can fuzz only one target at a time. By default it spends up to a minute on minimizing each
@@ -164,7 +164,7 @@ long:
 	$(call binary)
 	status=0
 	echo "simulating $(SEEDS) seeds from $(SEED)"
-	go test -tags $(TAGS) -count=1 -timeout 0 -run '^TestSchedules$$' ./internal/test/sim -seed $(SEED) -seeds $(SEEDS) || status=1
+	go test -tags $(TAGS) -count=1 -timeout 0 -run '^TestSchedules$$' ./test/sim -seed $(SEED) -seeds $(SEEDS) || status=1
 	go run -tags $(TAGS) ./bench faults --binary "$$QUORUMTA_BIN" --all || status=1
 	make fuzz || status=1
 	exit $$status
@@ -172,9 +172,9 @@ long:
 # The servers mostly wait, so the three programs run at once.
 real-mail:
 	$(call binary)
-	CI=true $(TEST) -run '^TestMailLeavesAsFromPostfix$$' ./cmd/quorumta/migrate -mailed=100 $(TESTFLAGS) &
+	CI=true $(TEST) -run '^TestMailLeavesAsFromPostfix$$' ./cmd/quorumta/importcmd -mailed=100 $(TESTFLAGS) &
 	status=0
-	CI=true $(TEST) -run '^TestMailLeavesAsFrom(Exim|Sendmail)$$' ./cmd/quorumta/migrate -mailed=50 $(TESTFLAGS) || status=1
+	CI=true $(TEST) -run '^TestMailLeavesAsFrom(Exim|Sendmail)$$' ./cmd/quorumta/importcmd -mailed=50 $(TESTFLAGS) || status=1
 	wait $$! || status=1
 	exit $$status
 
@@ -183,13 +183,13 @@ systemd:
 	PGO=off go run ./deploy/package --to "$$dir/new"
 	$(call released,$(OLDER),old)
 	$(call released,$(PREVIOUS),previous)
-	CI=true $(TEST) -run '^TestSystemd' ./internal/test/e2e -packages "$$dir/new" -older-packages "$$dir/old" -previous-packages "$$dir/previous" $(TESTFLAGS)
+	CI=true $(TEST) -run '^TestSystemd' ./test/e2e -packages "$$dir/new" -older-packages "$$dir/old" -previous-packages "$$dir/previous" $(TESTFLAGS)
 
 lab:
 	$(call binary)
 	PGO=off go run ./deploy/package --to "$$dir"
 	$(call released,$(PREVIOUS),previous)
-	$(TEST) -v -timeout 0 -run '^TestSystemdByHand$$' ./internal/test/e2e -packages "$$dir" -previous-packages "$$dir/previous" -by-hand
+	$(TEST) -v -timeout 0 -run '^TestSystemdByHand$$' ./test/e2e -packages "$$dir" -previous-packages "$$dir/previous" -by-hand
 
 package:
 	go run ./deploy/package --to dist
@@ -216,14 +216,14 @@ ifeq ($(BINARIES),)
 		[[ $$("$$dir/$$program" version) = *' 0.0.0-test'* ]] || { echo "$$program reports another version" >&2; exit 1; }
 	done
 endif
-	$(TEST) -v -exec "$(CURDIR)/internal/test/container/engine $(or $(abspath $(BINARIES)),$$dir)" ./internal/test/container $(TESTFLAGS)
+	$(TEST) -v -exec "$(CURDIR)/test/container/engine $(or $(abspath $(BINARIES)),$$dir)" ./test/container $(TESTFLAGS)
 
 cross:
 	$(scratch)
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 go build -o "$$dir" ./cmd/quorumta ./cmd/quorumta-client
 
 fault-results:
-	$(TEST) -run '^TestStoredFaultResultsSupportRelease$$' ./bench/internal/published -release
+	$(TEST) -run '^TestStoredFaultResultsSupportRelease$$' ./bench/report -release
 
 # These checks are slow and rarely change their answer, so .ci/run leaves them out. Those that only compile
 # use the CPU time during which the others wait for servers.

@@ -9,12 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/bench/checked"
-	"quorumta/bench/floor"
-	"quorumta/bench/peers"
-	"quorumta/bench/subject"
-	"quorumta/bench/submission"
-	"quorumta/bench/work"
+	"quorumta/bench/harness"
+	"quorumta/bench/throughput"
 )
 
 const (
@@ -28,17 +24,19 @@ const (
 )
 
 // fullLoad returns the reference cell (workload), in which a single node is measured too.
-func fullLoad() work.Cell { return work.Cell{Size: 10_000, Sessions: 50, PerConnection: 100} }
+func fullLoad() throughput.Workload {
+	return throughput.Workload{Size: 10_000, Sessions: 50, PerConnection: 100}
+}
 
 // otherCells returns the workloads with other message sizes and numbers of sessions.
-func otherCells() (cells []work.Cell) {
+func otherCells() (cells []throughput.Workload) {
 	for _, sessions := range []int{1, 10, 200, 1000} {
 		for _, carry := range []int{1, 100} {
-			cells = append(cells, work.Cell{Size: 10_000, Sessions: sessions, PerConnection: carry})
+			cells = append(cells, throughput.Workload{Size: 10_000, Sessions: sessions, PerConnection: carry})
 		}
 	}
 	for _, size := range []int{1000, 100_000, 1_000_000} {
-		cells = append(cells, work.Cell{Size: size, Sessions: 50, PerConnection: 100})
+		cells = append(cells, throughput.Workload{Size: size, Sessions: 50, PerConnection: 100})
 	}
 	return cells
 }
@@ -54,7 +52,7 @@ func (c *peersCmd) runAll(ctx context.Context, installRoot string) error {
 		return err
 	}
 	defer remove()
-	site, err := checked.New(dir, nameserver)
+	site, err := throughput.NewCheckedSetup(dir, nameserver)
 	if err != nil {
 		return err
 	}
@@ -63,18 +61,18 @@ func (c *peersCmd) runAll(ctx context.Context, installRoot string) error {
 	if err != nil {
 		return err
 	}
-	comparison := work.Standing{Bases: []string{"postfix", "chasquid", "floor"}, Kept: earlier}
+	comparison := throughput.Comparison{Bases: []string{"postfix", "chasquid", "floor"}, Kept: earlier}
 	return errors.Join(c.compareStanding(ctx, comparison, plans), site.Verdict())
 }
 
 // compareStanding runs the plans and prints how the three-node cluster compares with the bases and --older.
-func (c *peersCmd) compareStanding(ctx context.Context, comparison work.Standing, plans []work.Plan) error {
+func (c *peersCmd) compareStanding(ctx context.Context, comparison throughput.Comparison, plans []throughput.Plan) error {
 	comparison.Subject = currentSubject
 	if c.Older != "" {
 		comparison.Older = olderSubject
 	}
-	return c.compareWithTable(ctx, func(r work.Report) error {
-		err := work.Print(os.Stdout, r.Medians, "postfix", "floor")
+	return c.compareWithTable(ctx, func(r throughput.Report) error {
+		err := throughput.PrintMedians(os.Stdout, r.Medians, "postfix", "floor")
 		fmt.Println()
 		return errors.Join(err, comparison.Print(os.Stdout, r.Results), checkAllMeasured(plans, r.Results))
 	}, plans...)
@@ -82,11 +80,11 @@ func (c *peersCmd) compareStanding(ctx context.Context, comparison work.Standing
 
 // checkAllMeasured returns an error if the three-node cluster lacks a round of any cell, because the table
 // would not reveal the gap.
-func checkAllMeasured(plans []work.Plan, results []work.Result) error {
+func checkAllMeasured(plans []throughput.Plan, results []throughput.Result) error {
 	var errs []error
 	for _, p := range plans {
 		for _, c := range p.Cells {
-			if got, want := len(work.Speeds(results, c, currentSubject, "postfix")), max(1, p.Rounds); got < want {
+			if got, want := len(throughput.Speeds(results, c, currentSubject, "postfix")), max(1, p.Rounds); got < want {
 				errs = append(errs, fmt.Errorf("%s: only %d of %d rounds were measured against Postfix; see above for the servers that were skipped", c, got, want))
 			}
 		}
@@ -95,16 +93,16 @@ func checkAllMeasured(plans []work.Plan, results []work.Result) error {
 }
 
 // readEarlierResults reads the JSON report of an earlier run. An empty path yields no results.
-func readEarlierResults(path string) ([]work.Result, error) {
+func readEarlierResults(path string) ([]throughput.Result, error) {
 	if path == "" {
 		return nil, nil
 	}
-	var r work.Report
+	var r throughput.Report
 	text, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(text, &r)
 	}
-	if err == nil && !slices.ContainsFunc(r.Results, func(r work.Result) bool { return r.Subject == currentSubject }) {
+	if err == nil && !slices.ContainsFunc(r.Results, func(r throughput.Result) bool { return r.Subject == currentSubject }) {
 		err = errors.New("the file has no result for three nodes")
 	}
 	if err != nil {
@@ -114,24 +112,24 @@ func readEarlierResults(path string) ([]work.Result, error) {
 }
 
 // allPlans installs the other MTAs and returns the plans for all cells.
-func (c *peersCmd) allPlans(ctx context.Context, installRoot string, site *checked.Site) ([]work.Plan, error) {
+func (c *peersCmd) allPlans(ctx context.Context, installRoot string, site *throughput.CheckedSetup) ([]throughput.Plan, error) {
 	others := c.install(ctx, installRoot)
-	if !slices.ContainsFunc(others, func(k subject.Kind) bool { return k.Name == "postfix" }) {
+	if !slices.ContainsFunc(others, func(k harness.SubjectKind) bool { return k.Name == "postfix" }) {
 		return nil, errors.New("--all compares with Postfix, but Postfix was skipped")
 	}
-	plain := append(c.builds(nil), floor.Kind(false))
-	selectKinds := func(names ...string) []subject.Kind {
-		return append(slices.Clone(plain), slices.DeleteFunc(slices.Clone(others), func(k subject.Kind) bool { return !slices.Contains(names, k.Name) })...)
+	plain := append(c.builds(nil), throughput.BaselineKind(false))
+	selectKinds := func(names ...string) []harness.SubjectKind {
+		return append(slices.Clone(plain), slices.DeleteFunc(slices.Clone(others), func(k harness.SubjectKind) bool { return !slices.Contains(names, k.Name) })...)
 	}
-	full := c.shortPlan(selectKinds(peers.Names()...), "")
-	full.Kinds = append(full.Kinds, subject.Quorumta("quorumta-1", c.options(1)))
-	rest := c.shortPlan(selectKinds(peers.Names()...), "")
+	full := c.shortPlan(selectKinds(throughput.PeerNames()...), "")
+	full.Kinds = append(full.Kinds, harness.QuorumtaKind("quorumta-1", c.options(1)))
+	rest := c.shortPlan(selectKinds(throughput.PeerNames()...), "")
 	rest.Cells = otherCells()
 	equal := c.shortPlan(selectKinds("postfix"), "equal load")
 	equal.Share, equal.Of = equalShare, "postfix"
 	deferring := c.shortPlan(selectKinds("postfix"), "")
 	deferring.Cells[0].DeferredPercent = deferredPercent
-	logins, err := c.loginPlan(ctx, installRoot, site.Site)
+	logins, err := c.loginPlan(ctx, installRoot, site.SubmissionSetup)
 	if err != nil {
 		return nil, err
 	}
@@ -140,14 +138,14 @@ func (c *peersCmd) allPlans(ctx context.Context, installRoot string, site *check
 	if err := useSite(&allFeatures, site); err != nil {
 		return nil, err
 	}
-	postfix, err := peers.InstallChecked(ctx, installRoot, site)
+	postfix, err := throughput.InstallChecked(ctx, installRoot, site)
 	allFeatures.Kinds = append(allFeatures.Kinds, postfix)
-	return []work.Plan{full, deferring, rest, equal, logins, allFeatures}, err
+	return []throughput.Plan{full, deferring, rest, equal, logins, allFeatures}, err
 }
 
 // loginPlan returns the plan for the "bench submit" workload.
-func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, site *submission.Site) (work.Plan, error) {
-	postfix, err := peers.InstallSubmission(ctx, installRoot, site)
+func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, site *throughput.SubmissionSetup) (throughput.Plan, error) {
+	postfix, err := throughput.InstallSubmission(ctx, installRoot, site)
 	p := c.shortPlan(append(c.builds(site.Configure), postfix), "rules and logins")
 	p.Dial = site.Dial
 	return p, err
@@ -155,23 +153,23 @@ func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, site *subm
 
 // shortPlan returns a plan for the full-load cell, labeled with. Its durations are short enough for all plans
 // to finish within an hour.
-func (c *peersCmd) shortPlan(kinds []subject.Kind, selectKinds string) work.Plan {
+func (c *peersCmd) shortPlan(kinds []harness.SubjectKind, selectKinds string) throughput.Plan {
 	p, cell := c.plan(), fullLoad()
 	cell.With = selectKinds
-	p.Kinds, p.Cells = kinds, []work.Cell{cell}
+	p.Kinds, p.Cells = kinds, []throughput.Workload{cell}
 	p.Warm, p.For, p.Drain = 2*time.Second, 4*time.Second, 15*time.Second
 	return p
 }
 
 // builds returns the clusters for --binary and --older. If site is not nil, it edits their configurations.
-func (c *peersCmd) builds(site func([]byte) []byte) []subject.Kind {
+func (c *peersCmd) builds(site func([]byte) []byte) []harness.SubjectKind {
 	o := c.options(3)
 	if site != nil {
 		o = c.optionsFor(3, site)
 	}
-	kinds := []subject.Kind{subject.Quorumta(currentSubject, o)}
+	kinds := []harness.SubjectKind{harness.QuorumtaKind(currentSubject, o)}
 	if o.Binary = c.Older; o.Binary != "" {
-		kinds = append(kinds, subject.Quorumta(olderSubject, o))
+		kinds = append(kinds, harness.QuorumtaKind(olderSubject, o))
 	}
 	return kinds
 }

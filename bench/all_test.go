@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/bench/work"
+	"quorumta/bench/throughput"
 )
 
 // The published run has every cell, and checkAllMeasured names a cell that lacks a round.
@@ -15,20 +15,20 @@ func TestPublishedRunHasEveryCell(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := work.Plan{Rounds: earlier[len(earlier)-1].Round, Cells: otherCells()}
+	p := throughput.Plan{Rounds: earlier[len(earlier)-1].Round, Cells: otherCells()}
 	for _, with := range []string{"", "equal load", "rules and logins", "everything on"} {
 		c := fullLoad()
 		c.With = with
 		p.Cells = append(p.Cells, c)
 	}
-	if err := checkAllMeasured([]work.Plan{p}, earlier); err != nil {
+	if err := checkAllMeasured([]throughput.Plan{p}, earlier); err != nil {
 		t.Error(err)
 	}
-	incomplete := slices.DeleteFunc(earlier, func(r work.Result) bool {
+	incomplete := slices.DeleteFunc(earlier, func(r throughput.Result) bool {
 		return r.Subject == currentSubject && r.Cell == fullLoad() && r.Round == 1
 	})
 	want := fmt.Sprintf("10 KB × 50: only %d of %d rounds", p.Rounds-1, p.Rounds)
-	if err := checkAllMeasured([]work.Plan{p}, incomplete); err == nil || !strings.Contains(err.Error(), want) {
+	if err := checkAllMeasured([]throughput.Plan{p}, incomplete); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("checkAllMeasured without the first result = %v, want an error with %q", err, want)
 	}
 }

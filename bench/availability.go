@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/bench/internal/availability"
-	"quorumta/bench/internal/provenance"
-	"quorumta/bench/internal/published"
+	"quorumta/bench/availability"
+	"quorumta/bench/harness"
+	"quorumta/bench/report"
 )
 
 // availabilityCmd implements "bench availability".
@@ -40,7 +40,7 @@ func (c *availabilityCmd) Run(ctx context.Context) error {
 	if err := availability.Available(); err != nil {
 		return err
 	}
-	record, err := provenance.Begin(ctx, c.Binary)
+	record, err := harness.NewProvenance(ctx, c.Binary)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (c *availabilityCmd) Run(ctx context.Context) error {
 	if len(c.Event) == 0 {
 		c.Event = availability.Events()
 	}
-	report := published.Availability{Provenance: record, OutageSeconds: c.Outage.Seconds(), NoFallback: !c.Fallback}
+	report := report.Availability{Provenance: record, OutageSeconds: c.Outage.Seconds(), NoFallback: !c.Fallback}
 	var failed []string
 	for _, name := range c.Event {
 		r, err := availability.Run(ctx, o, name)

@@ -11,11 +11,9 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/bench/subject"
-	"quorumta/bench/trial"
 )
 
 // backlogCmd implements "bench backlog".
@@ -53,12 +51,12 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t, err := trial.Start(ctx, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: 3, Trust: proc.Loopback, Sink: sink.Mode{Action: sink.Refuse},
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: c.Binary, Dir: dir, Nodes: 3, Trust: harness.LoopbackNetwork, Sink: sink.Mode{Action: sink.Refuse},
 		Edit: func(_ string, config []byte) []byte {
 			config = bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 1m"), 1)
-			config = subject.FirstRouter(config, fmt.Sprintf("{name: live, if: rcpt.domain == %q, hosts: [%q]}", liveDomain, live.Address()))
-			return subject.FirstRouter(config, fmt.Sprintf("{name: silent, if: rcpt.domain == \"silent.example\", hosts: [%q]}", silentSink.Address()))
+			config = harness.PrependRouter(config, fmt.Sprintf("{name: live, if: rcpt.domain == %q, hosts: [%q]}", liveDomain, live.Address()))
+			return harness.PrependRouter(config, fmt.Sprintf("{name: silent, if: rcpt.domain == \"silent.example\", hosts: [%q]}", silentSink.Address()))
 		},
 	})
 	if err != nil {
@@ -91,7 +89,7 @@ func startSink(ctx context.Context, running *sync.WaitGroup, m sink.Mode) (*sink
 }
 
 // fill queues the messages and prints the acceptance rates at the start and at the end.
-func (c *backlogCmd) fill(ctx context.Context, t *trial.Trial) error {
+func (c *backlogCmd) fill(ctx context.Context, t *harness.Trial) error {
 	var mu sync.Mutex
 	var times []time.Time
 	r, err := t.Load(ctx, load.Options{
@@ -126,20 +124,20 @@ func (c *backlogCmd) fill(ctx context.Context, t *trial.Trial) error {
 }
 
 // printUsage prints the memory and disk usage of each node.
-func (c *backlogCmd) printUsage(t *trial.Trial, dir, phase string) error {
+func (c *backlogCmd) printUsage(t *harness.Trial, dir, phase string) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
 	for _, n := range t.Cluster.Nodes {
 		now, peak, err := n.Memory()
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(w, "%s\t%s\tmemory %d MB\tpeak %d MB\tdisk %d MB\n", phase, n.Name, now/megabyte, peak/megabyte, proc.DiskUse(filepath.Join(dir, n.Name))/megabyte)
+		fmt.Fprintf(w, "%s\t%s\tmemory %d MB\tpeak %d MB\tdisk %d MB\n", phase, n.Name, now/megabyte, peak/megabyte, harness.DiskUsage(filepath.Join(dir, n.Name))/megabyte)
 	}
 	return w.Flush()
 }
 
 // restart kills and restarts a node, and prints how long it took to become ready.
-func restart(ctx context.Context, n *proc.Node) error {
+func restart(ctx context.Context, n *harness.Node) error {
 	n.Kill()
 	started := time.Now()
 	if err := n.Start(); err != nil {
@@ -153,7 +151,7 @@ func restart(ctx context.Context, n *proc.Node) error {
 }
 
 // drain brings both hosts back and waits until all mail is delivered.
-func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, traffic *liveTraffic, silentSink *sink.Sink, dir string) error {
+func (c *backlogCmd) drain(ctx context.Context, t *harness.Trial, traffic *liveTraffic, silentSink *sink.Sink, dir string) error {
 	if err := errors.Join(t.Sink.SetMode(sink.Mode{}), silentSink.SetMode(sink.Mode{})); err != nil {
 		return err
 	}

@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"quorumta/bench/floor"
+	"quorumta/bench/throughput"
 )
 
 // baselineNodeCmd runs one process of the baseline relay.
@@ -17,5 +17,5 @@ type baselineNodeCmd struct {
 
 // Run serves until it is killed.
 func (c *baselineNodeCmd) Run(ctx context.Context) error {
-	return floor.Node{SMTP: c.SMTP, Link: c.Link, Others: c.Others, Log: c.Log, Hop: c.Hop}.Run(ctx)
+	return throughput.BaselineNode{SMTP: c.SMTP, Link: c.Link, Others: c.Others, Log: c.Log, Hop: c.Hop}.Run(ctx)
 }

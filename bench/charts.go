@@ -9,8 +9,8 @@ import (
 	"os"
 	"slices"
 
-	"quorumta/bench/plot"
-	"quorumta/bench/work"
+	"quorumta/bench/report"
+	"quorumta/bench/throughput"
 )
 
 // chart is a chart from package plot.
@@ -31,24 +31,24 @@ func draw(out, name string, d chart) error {
 }
 
 // drawComparison plots the medians as bar charts, and the latency distribution of the first cell.
-func drawComparison(out string, r work.Report) error {
+func drawComparison(out string, r throughput.Report) error {
 	return errors.Join(
-		draw(out, "rate", barChart(r.Medians, "Messages relayed per second", "messages/s", func(r work.Result) float64 {
+		draw(out, "rate", barChart(r.Medians, "Messages relayed per second", "messages/s", func(r throughput.Result) float64 {
 			if r.RelayRate == 0 {
 				return r.AcceptRate
 			}
 			return r.RelayRate
 		})),
-		draw(out, "accept", barChart(r.Medians, "Messages accepted per second", "messages/s", func(r work.Result) float64 { return r.AcceptRate })),
-		draw(out, "p99", barChart(r.Medians, "Latency of the reply to the final dot, p99", "ms", func(r work.Result) float64 { return r.Latency.P99 })),
-		draw(out, "cpu", barChart(r.Medians, "CPU time per message, all nodes", "ms", work.Result.CPU)),
+		draw(out, "accept", barChart(r.Medians, "Messages accepted per second", "messages/s", func(r throughput.Result) float64 { return r.AcceptRate })),
+		draw(out, "p99", barChart(r.Medians, "Latency of the reply to the final dot, p99", "ms", func(r throughput.Result) float64 { return r.Latency.P99 })),
+		draw(out, "cpu", barChart(r.Medians, "CPU time per message, all nodes", "ms", throughput.Result.CPU)),
 		drawLatencies(out, r.Results),
 	)
 }
 
 // barChart returns a bar chart of one metric, with a group per cell and a bar per subject.
-func barChart(medians []work.Result, title, unit string, of func(work.Result) float64) plot.Bars {
-	b := plot.Bars{Title: title, YLabel: unit}
+func barChart(medians []throughput.Result, title, unit string, of func(throughput.Result) float64) report.BarChart {
+	b := report.BarChart{Title: title, YLabel: unit}
 	for _, m := range medians {
 		if !slices.Contains(b.Groups, m.Cell.String()) {
 			b.Groups = append(b.Groups, m.Cell.String())
@@ -69,8 +69,8 @@ func barChart(medians []work.Result, title, unit string, of func(work.Result) fl
 
 // drawLatencies plots, for the first cell and over all rounds, the percentage of messages whose end-of-data
 // latency exceeded each value.
-func drawLatencies(out string, rs []work.Result) error {
-	l := plot.Lines{
+func drawLatencies(out string, rs []throughput.Result) error {
+	l := report.LineChart{
 		Title:  "Latency of the reply to the final dot, " + rs[0].Cell.String(),
 		XLabel: "latency, ms", YLabel: "of 100 messages", LogX: true, LogY: true,
 	}
@@ -88,23 +88,23 @@ func drawLatencies(out string, rs []work.Result) error {
 		}
 	}
 	for _, name := range sortedKeys(counts) {
-		l.Series = append(l.Series, plot.Series{Name: name, Points: tailPercentages(counts[name])})
+		l.Series = append(l.Series, report.Series{Name: name, Points: tailPercentages(counts[name])})
 	}
 	return draw(out, "latency", l)
 }
 
 // tailPercentages returns, for each histogram bound, the percentage of samples above it.
-func tailPercentages(counts map[float64]int64) []plot.Point {
+func tailPercentages(counts map[float64]int64) []report.Point {
 	var total int64
 	for _, n := range counts {
 		total += n
 	}
-	var points []plot.Point
+	var points []report.Point
 	left := total
 	for _, bound := range sortedKeys(counts) {
 		left -= counts[bound]
 		if left > 0 {
-			points = append(points, plot.Point{X: bound, Y: 100 * float64(left) / float64(total)})
+			points = append(points, report.Point{X: bound, Y: 100 * float64(left) / float64(total)})
 		}
 	}
 	return points

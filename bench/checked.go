@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"os"
 
-	"quorumta/bench/checked"
-	"quorumta/bench/peers"
-	"quorumta/bench/subject"
-	"quorumta/bench/work"
+	"quorumta/bench/harness"
+	"quorumta/bench/throughput"
 )
 
 // nameserver is the address of the test DNS server when Postfix uses it; resolv.conf cannot specify a port.
@@ -17,7 +15,7 @@ import (
 const nameserver = "127.0.0.79:53"
 
 // useSite configures a plan's clients and next hop for the site's TLS, login and DKIM setup.
-func useSite(p *work.Plan, site *checked.Site) (err error) {
+func useSite(p *throughput.Plan, site *throughput.CheckedSetup) (err error) {
 	p.Dial, p.Sign, p.Hop.Header = site.Dial, site.Sign, site.Look
 	p.Hop.TLS, err = site.Hop()
 	return err
@@ -43,7 +41,7 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 	if c.Alone {
 		dns = "127.0.0.1:0"
 	}
-	site, err := checked.New(dir, dns)
+	site, err := throughput.NewCheckedSetup(dir, dns)
 	if err != nil {
 		return err
 	}
@@ -53,15 +51,15 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 		return err
 	}
 	for _, n := range c.Nodes {
-		p.Kinds = append(p.Kinds, subject.Quorumta(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, site.Configure)))
+		p.Kinds = append(p.Kinds, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, site.Configure)))
 	}
 	if !c.Alone {
-		installRoot, err := peers.InstallDir(c.Rooms)
+		installRoot, err := throughput.InstallDir(c.Rooms)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintln(os.Stderr, "installing Postfix and its filters")
-		postfix, err := peers.InstallChecked(ctx, installRoot, site)
+		postfix, err := throughput.InstallChecked(ctx, installRoot, site)
 		if err != nil {
 			return err
 		}

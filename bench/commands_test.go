@@ -7,16 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/bench/floor"
-	"quorumta/bench/internal/published"
-	"quorumta/bench/subject"
-	"quorumta/bench/work"
-	"quorumta/internal/test/testenv"
+	"quorumta/bench/harness"
+	"quorumta/bench/report"
+	"quorumta/bench/throughput"
+	"quorumta/internal/testenv"
 )
 
 // TestMain lets the baseline relay run its nodes from the test binary.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == floor.Command {
+	if len(os.Args) > 1 && os.Args[1] == throughput.BaselineCommandName {
 		main()
 		return
 	}
@@ -29,9 +28,9 @@ func smallest(out string) gridFlags {
 }
 
 // readReport reads a comparison's JSON report and checks that its plots exist.
-func readReport(t *testing.T, out string) work.Report {
+func readReport(t *testing.T, out string) throughput.Report {
 	t.Helper()
-	var r work.Report
+	var r throughput.Report
 	text, err := os.ReadFile(out + ".json")
 	if err == nil {
 		err = json.Unmarshal(text, &r)
@@ -52,7 +51,7 @@ func TestBaselineRelayDeliversAndReportsCost(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "floor")
 	flags := smallest(out)
 	p := flags.plan()
-	p.Kinds = []subject.Kind{floor.Kind(false)}
+	p.Kinds = []harness.SubjectKind{throughput.BaselineKind(false)}
 	if err := flags.compare(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
@@ -70,12 +69,12 @@ func TestBaselineRelayDeliversAndReportsCost(t *testing.T) {
 func TestCellIsRepeatedAtReducedRate(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	p := smallest("").plan()
-	p.Dir, p.Kinds, p.Then, p.Of = t.TempDir(), []subject.Kind{floor.Kind(false)}, 0.1, "floor"
-	all, err := work.Compare(t.Context(), p)
+	p.Dir, p.Kinds, p.Then, p.Of = t.TempDir(), []harness.SubjectKind{throughput.BaselineKind(false)}, 0.1, "floor"
+	all, err := throughput.Compare(t.Context(), p)
 	if err != nil {
 		t.Fatal(err)
 	}
-	medians := work.Medians(all)
+	medians := throughput.Medians(all)
 	if len(medians) != 2 || medians[0].Cell.Rate != 0 || medians[1].Cell.Rate != 0.1*all[0].RelayRate || medians[1].Accepted >= medians[0].Accepted {
 		t.Errorf("medians = %+v, want a full-speed cell and a smaller one at a tenth of its relay rate", medians)
 	}
@@ -144,7 +143,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var r published.HistorySize
+		var r report.HistorySize
 		if err := json.Unmarshal(text, &r); err != nil {
 			t.Fatal(err)
 		}

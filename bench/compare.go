@@ -9,11 +9,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorumta/bench/internal/provenance"
-	"quorumta/bench/internal/published"
+	"quorumta/bench/harness"
 	"quorumta/bench/measure"
-	"quorumta/bench/subject"
-	"quorumta/bench/work"
+	benchreport "quorumta/bench/report"
+	"quorumta/bench/throughput"
 )
 
 // gridFlags select the cells (workloads) to measure and their duration.
@@ -31,10 +30,10 @@ type gridFlags struct {
 	Out      string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." placeholder:"docs/internals/performance/NAME" type:"path"`
 
 	// record, unless nil, is added to the JSON report.
-	record *provenance.Record
+	record *harness.Provenance
 }
 
-// maxDeferredPercent keeps most of the mail awaited; see work.Cell.
+// maxDeferredPercent keeps most of the mail awaited; see throughput.Workload.
 const maxDeferredPercent = 25
 
 // Validate is called by the flag parser.
@@ -50,21 +49,21 @@ func (f *gridFlags) recordProvenance(ctx context.Context, binary string) error {
 	if f.Out == "" {
 		return nil
 	}
-	record, err := provenance.Begin(ctx, binary)
+	record, err := harness.NewProvenance(ctx, binary)
 	f.record = &record
 	return err
 }
 
 // plan returns a plan with one cell for each combination of the flags.
-func (f gridFlags) plan() work.Plan {
-	p := work.Plan{
-		Dir: f.Dir, Rounds: f.Rounds, Options: work.Options{For: f.For, Warm: f.Warm, Drain: f.Drain},
+func (f gridFlags) plan() throughput.Plan {
+	p := throughput.Plan{
+		Dir: f.Dir, Rounds: f.Rounds, Options: throughput.Options{For: f.For, Warm: f.Warm, Drain: f.Drain},
 		Say: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}
 	for _, size := range f.Sizes {
 		for _, sessions := range f.Sessions {
 			for _, carry := range f.Carry {
-				cell := work.Cell{Size: size, Sessions: sessions, PerConnection: carry, Rate: f.Rate}
+				cell := throughput.Workload{Size: size, Sessions: sessions, PerConnection: carry, Rate: f.Rate}
 				p.Cells = append(p.Cells, cell)
 				if f.Deferred != 0 {
 					cell.DeferredPercent = f.Deferred
@@ -77,18 +76,18 @@ func (f gridFlags) plan() work.Plan {
 }
 
 // compare runs a plan, prints the results relative to bases, and writes the report.
-func (f gridFlags) compare(ctx context.Context, p work.Plan, bases ...string) error {
-	return f.compareWithTable(ctx, func(r work.Report) error { return work.Print(os.Stdout, r.Medians, bases...) }, p)
+func (f gridFlags) compare(ctx context.Context, p throughput.Plan, bases ...string) error {
+	return f.compareWithTable(ctx, func(r throughput.Report) error { return throughput.PrintMedians(os.Stdout, r.Medians, bases...) }, p)
 }
 
 // compareWithTable runs several plans, prints the results with table, and writes the report and plots.
-func (f gridFlags) compareWithTable(ctx context.Context, table func(work.Report) error, plans ...work.Plan) error {
+func (f gridFlags) compareWithTable(ctx context.Context, table func(throughput.Report) error, plans ...throughput.Plan) error {
 	dir, remove, err := makeWorkDir(f.Dir)
 	if err != nil {
 		return err
 	}
 	defer remove()
-	report := work.Report{Command: provenance.CommandLine(os.Args[1:]), Started: time.Now().UTC(), Machine: measure.ThisHost(),
+	report := throughput.Report{Command: harness.CommandLine(os.Args[1:]), Started: time.Now().UTC(), Machine: measure.ThisHost(),
 		Durable: map[string]string{}}
 	for i, p := range plans {
 		plans[i].Dir = dir
@@ -96,16 +95,16 @@ func (f gridFlags) compareWithTable(ctx context.Context, table func(work.Report)
 			report.Durable[k.Name] = k.Durable
 		}
 	}
-	report.Results, err = work.Compare(ctx, plans...)
+	report.Results, err = throughput.Compare(ctx, plans...)
 	report.Took = time.Since(report.Started)
 	if len(report.Results) == 0 {
 		return errors.Join(err, errors.New("nothing was measured"))
 	}
-	report.Medians = work.Medians(report.Results)
+	report.Medians = throughput.Medians(report.Results)
 	if f.record != nil {
 		f.record.Finish()
 	}
-	err = errors.Join(err, table(report), writeReport(f.Out, published.Comparison{Provenance: f.record, Report: report}))
+	err = errors.Join(err, table(report), writeReport(f.Out, benchreport.Comparison{Provenance: f.record, Report: report}))
 	if f.Out == "" {
 		return err
 	}
@@ -154,26 +153,26 @@ type clusterFlags struct {
 }
 
 // kinds returns one subject for each cluster size.
-func (f clusterFlags) kinds() []subject.Kind {
-	var out []subject.Kind
+func (f clusterFlags) kinds() []harness.SubjectKind {
+	var out []harness.SubjectKind
 	for _, n := range f.Nodes {
-		out = append(out, subject.Quorumta(fmt.Sprintf("quorumta-%d", n), f.options(n)))
+		out = append(out, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), f.options(n)))
 	}
 	return out
 }
 
 // optionsFor returns cluster options whose configuration is edited first by site and then by --config.
-func (f clusterFlags) optionsFor(nodes int, site func([]byte) []byte) subject.QuorumtaOptions {
+func (f clusterFlags) optionsFor(nodes int, site func([]byte) []byte) harness.QuorumtaOptions {
 	o := f.options(nodes)
-	o.Edit = func(_ string, config []byte) []byte { return subject.Configure(site(config), f.Config...) }
+	o.Edit = func(_ string, config []byte) []byte { return harness.AddSettings(site(config), f.Config...) }
 	return o
 }
 
 // options returns the options for a cluster of the given size, with --config applied.
-func (f clusterFlags) options(nodes int) subject.QuorumtaOptions {
-	o := subject.QuorumtaOptions{Binary: f.Binary, Nodes: nodes, Env: f.Env}
+func (f clusterFlags) options(nodes int) harness.QuorumtaOptions {
+	o := harness.QuorumtaOptions{Binary: f.Binary, Nodes: nodes, Env: f.Env}
 	if len(f.Config) > 0 {
-		o.Edit = func(_ string, config []byte) []byte { return subject.Configure(config, f.Config...) }
+		o.Edit = func(_ string, config []byte) []byte { return harness.AddSettings(config, f.Config...) }
 	}
 	return o
 }

@@ -10,10 +10,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"quorumta/bench/cost"
 	"quorumta/bench/measure"
-	"quorumta/bench/peers"
-	"quorumta/bench/work"
+	"quorumta/bench/throughput"
 )
 
 // costCmd implements "bench cost".
@@ -33,10 +31,10 @@ type costCmd struct {
 
 // costReport is the JSON output of "bench cost" and "bench scale".
 type costReport struct {
-	Command string        `json:"command"`
-	Started time.Time     `json:"started"`
-	Machine measure.Host  `json:"machine"`
-	Reports []cost.Report `json:"reports"`
+	Command string                  `json:"command"`
+	Started time.Time               `json:"started"`
+	Machine measure.Host            `json:"machine"`
+	Reports []throughput.CostReport `json:"reports"`
 }
 
 // Run measures each cluster with each cell.
@@ -58,22 +56,22 @@ func (c *costCmd) measureFeatures(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	o := cost.FeatureOptions{Dir: dir, Rows: c.Rows, Scale: c.Scale, Seed: c.Seed, Idle: c.Idle, Say: c.plan().Say}
+	o := throughput.FeatureOptions{Dir: dir, Rows: c.Rows, Scale: c.Scale, Seed: c.Seed, Idle: c.Idle, Say: c.plan().Say}
 	if !c.Alone {
-		installRoot, err := peers.InstallDir(c.Rooms)
+		installRoot, err := throughput.InstallDir(c.Rooms)
 		if err != nil {
 			return err
 		}
-		postfix, err := peers.Install(ctx, installRoot, "postfix")
+		postfix, err := throughput.InstallPeer(ctx, installRoot, "postfix")
 		if err != nil {
 			return err
 		}
 		o.Postfix = &postfix
 	}
-	var tables []cost.FeatureTable
+	var tables []throughput.FeatureTable
 	for _, nodes := range c.Nodes {
 		o.Cluster = c.options(nodes)
-		table, err := cost.MeasureFeatures(ctx, o)
+		table, err := throughput.MeasureFeatures(ctx, o)
 		tables = append(tables, table)
 		if err = errors.Join(err, table.Print(os.Stdout), writeReport(c.Out, tables)); err != nil {
 			return err
@@ -94,7 +92,7 @@ func (c *costCmd) measure(ctx context.Context) (costReport, error) {
 	for round := range c.Rounds {
 		for _, cell := range p.Cells {
 			for _, nodes := range c.Nodes {
-				r, err := cost.Measure(ctx, cost.Options{Cluster: c.options(nodes), Dir: dir, Cell: cell, Work: p.Options,
+				r, err := throughput.MeasureCost(ctx, throughput.CostOptions{Cluster: c.options(nodes), Dir: dir, Cell: cell, Work: p.Options,
 					Idle: c.Idle, NoSyncs: c.NoSyncs})
 				if err != nil {
 					return report, err
@@ -109,9 +107,9 @@ func (c *costCmd) measure(ctx context.Context) (costReport, error) {
 }
 
 // printCosts prints a table of the costs per node.
-func printCosts(reports []cost.Report) error {
+func printCosts(reports []throughput.CostReport) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "cell\tround\tcluster\tnode\t"+cost.Header+"\t")
+	fmt.Fprintln(w, "cell\tround\tcluster\tnode\t"+throughput.CostTableHeader+"\t")
 	for _, r := range reports {
 		for _, line := range r.Lines() {
 			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t\n", r.Result.Cell, r.Result.Round, r.Result.Subject, line)
@@ -121,14 +119,14 @@ func printCosts(reports []cost.Report) error {
 }
 
 // drawCosts plots CPU time and bytes written, summed over all nodes.
-func (c *costCmd) drawCosts(reports []cost.Report) error {
-	var rs []work.Result
+func (c *costCmd) drawCosts(reports []throughput.CostReport) error {
+	var rs []throughput.Result
 	for _, r := range reports {
 		rs = append(rs, r.Result)
 	}
-	medians := work.Medians(rs)
+	medians := throughput.Medians(rs)
 	return errors.Join(
-		draw(c.Out, "cpu", barChart(medians, "CPU time per message, all nodes", "ms", work.Result.CPU)),
-		draw(c.Out, "written", barChart(medians, "Bytes written per byte accepted, all nodes", "bytes", work.Result.Written)),
+		draw(c.Out, "cpu", barChart(medians, "CPU time per message, all nodes", "ms", throughput.Result.CPU)),
+		draw(c.Out, "written", barChart(medians, "Bytes written per byte accepted, all nodes", "bytes", throughput.Result.Written)),
 	)
 }

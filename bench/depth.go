@@ -9,10 +9,10 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"quorumta/bench/depth"
 	"quorumta/bench/measure"
-	"quorumta/bench/plot"
-	"quorumta/bench/work"
+	benchreport "quorumta/bench/report"
+	"quorumta/bench/scale"
+	"quorumta/bench/throughput"
 )
 
 // depthCmd implements "bench depth".
@@ -37,7 +37,7 @@ type depthReport struct {
 	Command string       `json:"command"`
 	Started time.Time    `json:"started"`
 	Machine measure.Host `json:"machine"`
-	depth.Report
+	scale.DepthReport
 }
 
 // Run fills the queue to each level and measures the throughput of new mail.
@@ -48,11 +48,11 @@ func (c *depthCmd) Run(ctx context.Context) error {
 	}
 	defer remove()
 	report := depthReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
-	report.Report, err = depth.Measure(ctx, depth.Options{
+	report.DepthReport, err = scale.MeasureDepth(ctx, scale.DepthOptions{
 		Cluster: clusterFlags{Binary: c.Binary, Config: c.Config}.options(c.Nodes), Dir: dir,
 		Levels: c.Levels, Sent: c.Sent, Deferred: c.Deferred, Size: c.Size, Sessions: c.Bulk,
-		Cell: work.Cell{Size: c.NewSize, Sessions: c.Sessions, PerConnection: 100},
-		Work: work.Options{For: c.For, Warm: 2 * time.Second},
+		Cell: throughput.Workload{Size: c.NewSize, Sessions: c.Sessions, PerConnection: 100},
+		Work: throughput.Options{For: c.For, Warm: 2 * time.Second},
 		Say:  func(line string) { fmt.Fprintln(os.Stderr, line) },
 	})
 	if len(report.Levels) == 0 {
@@ -61,19 +61,19 @@ func (c *depthCmd) Run(ctx context.Context) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "queued\tmethod\tfilled/s\taccept/s\tvs. empty\trelay/s\tvs. empty\tdot p50 ms\tp99\tcount s\tlist s\tmemory MB\tdisk MB\t")
 	empty := report.Levels[0].Result
-	accept, relay := plot.Series{Name: "accepted/s", Dots: true}, plot.Series{Name: "relayed/s", Dots: true}
+	accept, relay := benchreport.Series{Name: "accepted/s", Dots: true}, benchreport.Series{Name: "relayed/s", Dots: true}
 	for _, l := range report.Levels {
 		r := l.Result
 		fmt.Fprintf(w, "%d\t%s\t%.0f\t%.0f\t%.0f %%\t%.0f\t%.0f %%\t%.1f\t%.1f\t%.2f\t%.2f\t%d\t%d\t\n", l.Queued, l.Way, l.Filled,
 			r.AcceptRate, 100*r.AcceptRate/empty.AcceptRate, r.RelayRate, 100*r.RelayRate/empty.RelayRate,
 			r.Latency.P50, r.Latency.P99, l.Count, l.List, l.Memory/megabyte, l.Disk/megabyte)
 		if l.Queued > 0 {
-			accept.Points = append(accept.Points, plot.Point{X: float64(l.Queued), Y: r.AcceptRate})
-			relay.Points = append(relay.Points, plot.Point{X: float64(l.Queued), Y: r.RelayRate})
+			accept.Points = append(accept.Points, benchreport.Point{X: float64(l.Queued), Y: r.AcceptRate})
+			relay.Points = append(relay.Points, benchreport.Point{X: float64(l.Queued), Y: r.RelayRate})
 		}
 	}
-	return errors.Join(err, w.Flush(), writeReport(c.Out, report), draw(c.Out, "rate", plot.Lines{
+	return errors.Join(err, w.Flush(), writeReport(c.Out, report), draw(c.Out, "rate", benchreport.LineChart{
 		Title: "Throughput of new mail by queue size", XLabel: "messages queued", YLabel: "messages/s", LogX: true,
-		Series: []plot.Series{accept, relay},
+		Series: []benchreport.Series{accept, relay},
 	}))
 }

@@ -6,32 +6,31 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"quorumta/bench/internal/volume"
-	"quorumta/bench/peers"
-	"quorumta/bench/subject"
-	"quorumta/bench/work"
+	"quorumta/bench/harness"
+	"quorumta/bench/inject"
+	"quorumta/bench/throughput"
 )
 
 // runDisks compares a three-node cluster with Postfix, with every server's queue on its own throttled volume.
 func (c *peersCmd) runDisks(ctx context.Context, installRoot string) error {
-	if err := volume.Available(); err != nil {
+	if err := inject.VolumesAvailable(); err != nil {
 		return fmt.Errorf("--disks cannot limit disks on this machine: %w", err)
 	}
 	earlier, err := readEarlierResults(c.Kept)
 	if err != nil {
 		return err
 	}
-	postfix, err := peers.Install(ctx, installRoot, "postfix")
+	postfix, err := throughput.InstallPeer(ctx, installRoot, "postfix")
 	if err != nil {
 		return err
 	}
-	var plans []work.Plan
+	var plans []throughput.Plan
 	for _, writes := range c.Writes {
 		if writes <= 0 {
 			return errors.New("--writes must be positive")
 		}
 		p := c.plan()
-		p.Kinds = []subject.Kind{onVolumes(postfix, writes, "spool")}
+		p.Kinds = []harness.SubjectKind{onVolumes(postfix, writes, "spool")}
 		for _, build := range c.builds(nil) {
 			p.Kinds = append(p.Kinds, onVolumes(build, writes, "n1/data", "n2/data", "n3/data"))
 		}
@@ -44,13 +43,13 @@ func (c *peersCmd) runDisks(ctx context.Context, installRoot string) error {
 		}
 		plans = append(plans, p)
 	}
-	return c.compareStanding(ctx, work.Standing{Bases: []string{"postfix"}, Kept: earlier}, plans)
+	return c.compareStanding(ctx, throughput.Comparison{Bases: []string{"postfix"}, Kept: earlier}, plans)
 }
 
 // onVolumes returns a kind whose subjects have a throttled volume at each of dirs, relative to their directory.
-func onVolumes(k subject.Kind, writesPerSecond int, dirs ...string) subject.Kind {
+func onVolumes(k harness.SubjectKind, writesPerSecond int, dirs ...string) harness.SubjectKind {
 	create := k.New
-	k.New = func(p subject.Place) (subject.Subject, error) {
+	k.New = func(p harness.SubjectEnv) (harness.Subject, error) {
 		s, err := create(p)
 		if err != nil {
 			return nil, err
@@ -62,17 +61,17 @@ func onVolumes(k subject.Kind, writesPerSecond int, dirs ...string) subject.Kind
 
 // throttledSubject runs a subject on throttled volumes. Unlike other subjects, it loses its data when it stops.
 type throttledSubject struct {
-	subject.Subject
+	harness.Subject
 	root            string
 	dirs            []string
 	writesPerSecond int
-	volumes         []*volume.Volume
+	volumes         []*inject.Volume
 }
 
 // Start mounts the volumes, starts the subject, and then applies the limit.
 func (s *throttledSubject) Start(ctx context.Context) error {
 	for _, dir := range s.dirs {
-		v, err := volume.Mount(filepath.Join(s.root, dir))
+		v, err := inject.MountVolume(filepath.Join(s.root, dir))
 		if err != nil {
 			return err
 		}

@@ -12,9 +12,8 @@ import (
 	"time"
 
 	"quorumta/bench/faults"
-	"quorumta/bench/faults/summary"
-	"quorumta/bench/internal/provenance"
-	"quorumta/bench/internal/published"
+	"quorumta/bench/harness"
+	"quorumta/bench/report"
 )
 
 // faultsCmd implements "bench faults".
@@ -45,8 +44,8 @@ type faultsCmd struct {
 
 // faultsReport is the output of --json.
 type faultsReport struct {
-	published.FaultRun
-	Summary []summary.Row `json:"summary"`
+	report.FaultRun
+	Summary []faults.SummaryRow `json:"summary"`
 }
 
 // Run injects the selected faults and fails if a delivery guarantee was violated.
@@ -82,24 +81,24 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 }
 
 // describeRun returns a report without results. It queries the binaries only if the report will be saved.
-func (c *faultsCmd) describeRun(ctx context.Context) (run published.FaultRun, err error) {
-	run = published.FaultRun{Leads: c.Leads, Login: c.Login}
+func (c *faultsCmd) describeRun(ctx context.Context) (run report.FaultRun, err error) {
+	run = report.FaultRun{Leads: c.Leads, Login: c.Login}
 	if c.JSON == "" {
 		return run, nil
 	}
-	run.Provenance, err = provenance.Begin(ctx, c.Binary)
+	run.Provenance, err = harness.NewProvenance(ctx, c.Binary)
 	if err == nil && c.Old != "" {
-		run.OldCommit, err = provenance.Commit(ctx, c.Old)
+		run.OldCommit, err = harness.BinaryCommit(ctx, c.Old)
 	}
 	return run, err
 }
 
 // report prints the results, adds a summary if rounds were repeated, and writes the JSON file.
-func (c *faultsCmd) report(w io.Writer, run published.FaultRun) error {
-	rows := summary.Of(run.Report)
+func (c *faultsCmd) report(w io.Writer, run report.FaultRun) error {
+	rows := faults.Summarize(run.Report)
 	err := run.Print(w)
 	if err == nil && c.Repeat > 1 {
-		err = summary.Print(w, rows)
+		err = faults.PrintSummary(w, rows)
 	}
 	return errors.Join(err, writeJSON(c.JSON, faultsReport{run, rows}))
 }
@@ -108,7 +107,7 @@ func (c *faultsCmd) report(w io.Writer, run published.FaultRun) error {
 func (c *faultsCmd) list() error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
 	for _, name := range faults.Names() {
-		fmt.Fprintf(w, "%s\t%s\n", name, faults.About(name))
+		fmt.Fprintf(w, "%s\t%s\n", name, faults.Description(name))
 	}
 	return w.Flush()
 }
@@ -130,7 +129,7 @@ func (c *faultsCmd) table(w io.Writer) error {
 		}
 		reports = append(reports, r)
 	}
-	return summary.Markdown(w, reports...)
+	return faults.WriteMarkdown(w, reports...)
 }
 
 // writeJSON writes a report to a file. It does nothing if path is empty.

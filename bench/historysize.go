@@ -7,11 +7,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorumta/bench/internal/provenance"
-	"quorumta/bench/internal/published"
-	"quorumta/bench/lookup"
-	"quorumta/bench/proc"
-	"quorumta/bench/trial"
+	"quorumta/bench/harness"
+	"quorumta/bench/report"
+	"quorumta/bench/scale"
 )
 
 // A node has finished indexing and compacting when it uses less than idleCPU within idlePeriod.
@@ -33,7 +31,7 @@ func (c *historySizeCmd) Run(ctx context.Context) error {
 	if c.Messages < 1 {
 		return errors.New("--messages must be at least 1")
 	}
-	record, err := provenance.Begin(ctx, c.Binary)
+	record, err := harness.NewProvenance(ctx, c.Binary)
 	if err != nil {
 		return err
 	}
@@ -47,7 +45,7 @@ func (c *historySizeCmd) Run(ctx context.Context) error {
 		return err
 	}
 	record.Finish()
-	report := published.HistorySize{
+	report := report.HistorySize{
 		Provenance:   record,
 		Messages:     c.Messages,
 		HistoryBytes: tableBytes(filepath.Join(data, "state")),
@@ -66,7 +64,7 @@ func (c *historySizeCmd) buildDataDir(ctx context.Context, dir string) (string, 
 	if err := backup.Run(ctx); err != nil {
 		return "", err
 	}
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: proc.Loopback, Backup: backup.File})
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: harness.LoopbackNetwork, Backup: backup.File})
 	if err != nil {
 		return "", err
 	}
@@ -75,16 +73,16 @@ func (c *historySizeCmd) buildDataDir(ctx context.Context, dir string) (string, 
 	if err := waitIdle(ctx, node); err != nil {
 		return "", err
 	}
-	if err := lookup.Ready(ctx, t.Cluster.Nodes); err != nil {
+	if err := scale.WaitIndexed(ctx, t.Cluster.Nodes); err != nil {
 		return "", err
 	}
 	return filepath.Join(filepath.Dir(node.Config), "data"), node.Stop(ctx)
 }
 
 // waitIdle waits until a node has finished its background work.
-func waitIdle(ctx context.Context, node *proc.Node) error {
+func waitIdle(ctx context.Context, node *harness.Node) error {
 	before := -idleCPU
-	return trial.Wait(ctx, "the node to become idle", idlePeriod, func() (bool, error) {
+	return harness.WaitFor(ctx, "the node to become idle", idlePeriod, func() (bool, error) {
 		total, err := node.CPU()
 		used := total - before
 		before = total
@@ -97,7 +95,7 @@ func tableBytes(dir string) (sum int64) {
 	for _, pattern := range []string{"*.sst", "*.blob"} {
 		files, _ := filepath.Glob(filepath.Join(dir, pattern)) // the pattern is valid
 		for _, file := range files {
-			sum += proc.DiskUse(file)
+			sum += harness.DiskUsage(file)
 		}
 	}
 	return sum

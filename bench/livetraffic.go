@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
 	"quorumta/bench/sink"
-	"quorumta/bench/trial"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // liveDomain receives new mail that is unrelated to the backlog.
@@ -18,7 +18,7 @@ const liveDomain = "live.example"
 
 // liveTraffic sends new mail to a healthy next hop, to compare its rate with and without a backlog.
 type liveTraffic struct {
-	trial    *trial.Trial
+	trial    *harness.Trial
 	hop      *sink.Sink
 	sessions int
 	size     int
@@ -75,7 +75,7 @@ func (l *liveTraffic) measureDelays(ctx context.Context, d time.Duration) ([]tim
 		return nil, fmt.Errorf("only %d of %d new messages were acknowledged", report.Acknowledged, len(began))
 	}
 	var delays []time.Duration
-	err = trial.Wait(ctx, "the new mail", time.Second, func() (bool, error) {
+	err = harness.WaitFor(ctx, "the new mail", time.Second, func() (bool, error) {
 		delays = delays[:0]
 		err := l.hop.Each(func(seen sink.Seen) error {
 			if at, ok := began[seen.ID]; ok {
@@ -94,12 +94,12 @@ func (l *liveTraffic) measureDelays(ctx context.Context, d time.Duration) ([]tim
 func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, total int64, drained func() int64) error {
 	const inFlight = 1000
 	for drained() < inFlight {
-		if err := ctxtime.Wait(ctx, 50*time.Millisecond); err != nil {
+		if err := timeutil.SleepErr(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 	}
 	before, start := drained(), time.Now()
-	if err := ctxtime.Wait(ctx, d); err != nil {
+	if err := timeutil.SleepErr(ctx, d); err != nil {
 		return err
 	}
 	rateAlone := float64(drained()-before) / time.Since(start).Seconds()

@@ -30,12 +30,9 @@ import (
 	"github.com/alecthomas/kong"
 
 	"quorumta/bench/fairness"
-	"quorumta/bench/far"
-	"quorumta/bench/large"
-	"quorumta/bench/limits"
-	"quorumta/bench/netns"
-	"quorumta/bench/refusals"
-	"quorumta/bench/replay"
+	"quorumta/bench/faults"
+	"quorumta/bench/inject"
+	"quorumta/bench/scale"
 )
 
 type cli struct {
@@ -45,14 +42,14 @@ type cli struct {
 	Run     runCmd     `cmd:"" help:"Run the sink, the load and the verdict in one process."`
 	Faults  faultsCmd  `cmd:"" help:"Inject faults into a cluster under load and check the result."`
 
-	Fairness fairness.Command `cmd:"" help:"Check that a dead destination, a slow destination, a bulk mailing or another application does not delay other mail."`
-	Limits   limits.Command   `cmd:"" help:"Check that cluster-wide limits hold during leadership transfers."`
-	Soak     soakCmd          `cmd:"" help:"Send a steady load of mixed sizes for an hour while nodes are killed and restarted, or check for leaks without restarts."`
-	Large    large.Command    `cmd:"" help:"Test one node with long lists, large messages, many domains after an outage and many aliases, alongside other mail."`
+	Fairness fairness.Command       `cmd:"" help:"Check that a dead destination, a slow destination, a bulk mailing or another application does not delay other mail."`
+	Limits   fairness.LimitsCommand `cmd:"" help:"Check that cluster-wide limits hold during leadership transfers."`
+	Soak     soakCmd                `cmd:"" help:"Send a steady load of mixed sizes for an hour while nodes are killed and restarted, or check for leaks without restarts."`
+	Large    scale.LargeCommand     `cmd:"" help:"Test one node with long lists, large messages, many domains after an outage and many aliases, alongside other mail."`
 
 	Availability availabilityCmd `cmd:"" help:"Compare refused and lost mail with a Postfix pair during failures, both behind keepalived."`
 
-	Zones far.Command `cmd:"" help:"Test distant zones while one fails or is partitioned, or while their links are degraded."`
+	Zones faults.ZonesCommand `cmd:"" help:"Test distant zones while one fails or is partitioned, or while their links are degraded."`
 
 	// These commands measure speed and cost.
 	Memory  memoryCmd  `cmd:"" help:"Measure the memory used by a large message and by idle connections."`
@@ -75,13 +72,13 @@ type cli struct {
 
 	HistorySize historySizeCmd `cmd:"" help:"Measure the disk space that a message takes in the history and the search index."`
 
-	Refusals refusals.Command `cmd:"" help:"Measure the cost of a million rejections, and the time to find one of them."`
-	Replay   replay.Command   `cmd:"" help:"Measure the time to replay a day of traffic against another configuration, and the effect on new mail."`
-	Foretold replay.Foretold  `cmd:"" help:"Check that configuration changes have the effects that their impact previews predict."`
+	Refusals scale.RejectionsCommand      `cmd:"" help:"Measure the cost of a million rejections, and the time to find one of them."`
+	Replay   scale.ReplayCommand          `cmd:"" help:"Measure the time to replay a day of traffic against another configuration, and the effect on new mail."`
+	Foretold scale.PreviewAccuracyCommand `cmd:"" help:"Check that configuration changes have the effects that their impact previews predict."`
 
 	// These commands are hidden. Other commands run them as subprocesses.
-	FloorNode baselineNodeCmd `cmd:"" hidden:""`
-	Lines     netns.Lines     `cmd:"" hidden:""`
+	FloorNode baselineNodeCmd      `cmd:"" hidden:""`
+	Lines     inject.ShaperCommand `cmd:"" hidden:""`
 }
 
 // errVerdict means that the relay violated a delivery guarantee. The printed verdict has the details.

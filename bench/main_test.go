@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // With the load sent directly to the sink, the verdict fails only if the sink drops mail.
 func TestRunFailsOnlyWhenMailIsLost(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
-		address := testenv.Address(t).String()
+		address := testenv.ReserveAddress(t).String()
 		c := runCmd{
 			loadFlags: loadFlags{Targets: []string{address}, Sessions: 4, Count: 100, JSON: true},
-			sinkFlags: sinkFlags{Listen: address, Control: testenv.Address(t).String(), Drop: drop},
+			sinkFlags: sinkFlags{Listen: address, Control: testenv.ReserveAddress(t).String(), Drop: drop},
 			Settle:    100 * time.Millisecond,
 		}
 		if err := c.Run(t.Context()); !errors.Is(err, want) {

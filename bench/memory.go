@@ -13,9 +13,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
-	"quorumta/bench/trial"
 )
 
 // memoryCmd implements "bench memory".
@@ -37,7 +36,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: 3, Trust: proc.Loopback, Edit: c.raiseConnectionLimits})
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: c.Binary, Dir: dir, Nodes: 3, Trust: harness.LoopbackNetwork, Edit: c.raiseConnectionLimits})
 	if err != nil {
 		return err
 	}
@@ -74,7 +73,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 }
 
 // send runs a load to completion and waits until all of it is delivered.
-func (c *memoryCmd) send(ctx context.Context, t *trial.Trial, o load.Options) error {
+func (c *memoryCmd) send(ctx context.Context, t *harness.Trial, o load.Options) error {
 	r, err := t.Load(ctx, o)
 	if err != nil {
 		return err
@@ -88,7 +87,7 @@ func (c *memoryCmd) send(ctx context.Context, t *trial.Trial, o load.Options) er
 }
 
 // peakMemory returns each node's peak memory usage so far.
-func peakMemory(t *trial.Trial) ([]int64, error) {
+func peakMemory(t *harness.Trial) ([]int64, error) {
 	var peaks []int64
 	for _, n := range t.Cluster.Nodes {
 		_, peak, err := n.Memory()
@@ -109,7 +108,7 @@ func (c *memoryCmd) raiseConnectionLimits(_ string, config []byte) []byte {
 var connectionLimits = regexp.MustCompile(`(connections: )\d+(, per_client: )\d+`)
 
 // measureIdle opens the idle connections and returns the memory that they added and the node's total.
-func (c *memoryCmd) measureIdle(ctx context.Context, t *trial.Trial) (added, totalMemory int64, err error) {
+func (c *memoryCmd) measureIdle(ctx context.Context, t *harness.Trial) (added, totalMemory int64, err error) {
 	n := t.Cluster.Nodes[0]
 	before, _, err := n.Memory()
 	if err != nil {

@@ -8,13 +8,11 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"quorumta/bench/floor"
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
 	"quorumta/bench/measure"
-	"quorumta/bench/peers"
 	"quorumta/bench/sink"
-	"quorumta/bench/subject"
-	"quorumta/bench/work"
+	"quorumta/bench/throughput"
 )
 
 // peersCmd implements "bench peers".
@@ -58,7 +56,7 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if err := c.recordProvenance(ctx, c.Binary); err != nil {
 		return err
 	}
-	installRoot, err := peers.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.Rooms)
 	if err != nil {
 		return err
 	}
@@ -70,7 +68,7 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	}
 	p := c.plan()
 	p.Held, p.Share, p.Of = c.Held, c.Share, c.Of
-	p.Kinds = append(append(c.kinds(), floor.Kind(c.Held)), c.install(ctx, installRoot)...)
+	p.Kinds = append(append(c.kinds(), throughput.BaselineKind(c.Held)), c.install(ctx, installRoot)...)
 	if err := c.traceDurability(ctx, p.Kinds); err != nil {
 		return err
 	}
@@ -78,13 +76,13 @@ func (c *peersCmd) Run(ctx context.Context) error {
 }
 
 // install sets up the selected MTAs and returns those that were installed successfully.
-func (c *peersCmd) install(ctx context.Context, installRoot string) (kinds []subject.Kind) {
+func (c *peersCmd) install(ctx context.Context, installRoot string) (kinds []harness.SubjectKind) {
 	if len(c.Peer) == 0 {
-		c.Peer = peers.Names()
+		c.Peer = throughput.PeerNames()
 	}
 	for _, name := range c.Peer {
 		fmt.Fprintf(os.Stderr, "installing %s\n", name)
-		k, err := peers.Install(ctx, installRoot, name)
+		k, err := throughput.InstallPeer(ctx, installRoot, name)
 		if err != nil {
 			fmt.Fprintf(os.Stderr, "skipping %s: %v\n", name, err)
 			continue
@@ -95,8 +93,8 @@ func (c *peersCmd) install(ctx context.Context, installRoot string) (kinds []sub
 }
 
 // traceDurability counts the syncs that each subject performs for one message, prints them, and records them
-// in Kind.Durable.
-func (c *peersCmd) traceDurability(ctx context.Context, kinds []subject.Kind) error {
+// in SubjectKind.Durable.
+func (c *peersCmd) traceDurability(ctx context.Context, kinds []harness.SubjectKind) error {
 	if c.NoTrace {
 		return nil
 	}
@@ -122,8 +120,8 @@ func (c *peersCmd) traceDurability(ctx context.Context, kinds []subject.Kind) er
 }
 
 // traceSyncs counts a subject's syncs for one message, after sending a warm-up message.
-func traceSyncs(ctx context.Context, k subject.Kind, dir string) (s measure.Syncs, err error) {
-	hop, err := work.NewHop(sink.Mode{})
+func traceSyncs(ctx context.Context, k harness.SubjectKind, dir string) (s measure.Syncs, err error) {
+	hop, err := throughput.NewHop(sink.Mode{})
 	if err != nil {
 		return s, err
 	}

@@ -11,11 +11,10 @@ import (
 	"strconv"
 	"time"
 
-	"quorumta/bench/far"
-	"quorumta/bench/floor"
-	"quorumta/bench/netns"
-	"quorumta/bench/subject"
-	"quorumta/bench/work"
+	"quorumta/bench/faults"
+	"quorumta/bench/harness"
+	"quorumta/bench/inject"
+	"quorumta/bench/throughput"
 )
 
 // relayCmd implements "bench relay".
@@ -33,20 +32,20 @@ const encryptedSuffix = "-encrypted"
 
 // Run measures clusters end to end.
 func (c *relayCmd) Run(ctx context.Context) error {
-	p, newKind := c.plan(), subject.Quorumta
+	p, newKind := c.plan(), harness.QuorumtaKind
 	if c.ZoneDelay > 0 {
 		if len(c.Nodes) != 1 || c.Floor {
 			return errors.New("--zone-delay requires one cluster size, and cannot be combined with --floor")
 		}
-		site, err := far.NewSite(ctx, c.Nodes[0])
+		site, err := faults.NewWAN(ctx, c.Nodes[0])
 		if err != nil {
 			return err
 		}
 		defer func() { _ = site.Close() }() // the next run removes what is left
 		p.Hop.Listen = site.Hop()
-		newKind = func(name string, o subject.QuorumtaOptions) subject.Kind {
+		newKind = func(name string, o harness.QuorumtaOptions) harness.SubjectKind {
 			o = withSetting(o, func(node string) string { return "cluster.zone: zone-" + node })
-			return site.Kind(name, netns.Shape{Delay: c.ZoneDelay, Ordered: true}, o)
+			return site.Kind(name, inject.LinkShape{Delay: c.ZoneDelay, Ordered: true}, o)
 		}
 	}
 	keyFile, remove, err := c.newKeyFile(ctx)
@@ -68,10 +67,10 @@ func (c *relayCmd) Run(ctx context.Context) error {
 		}
 	}
 	if c.Floor {
-		p.Kinds, bases = append(p.Kinds, floor.Kind(false)), append(bases, "floor")
+		p.Kinds, bases = append(p.Kinds, throughput.BaselineKind(false)), append(bases, "floor")
 	}
-	return c.compareWithTable(ctx, func(r work.Report) error {
-		if err := work.Print(os.Stdout, r.Medians, bases...); err != nil || !c.Encryption {
+	return c.compareWithTable(ctx, func(r throughput.Report) error {
+		if err := throughput.PrintMedians(os.Stdout, r.Medians, bases...); err != nil || !c.Encryption {
 			return err
 		}
 		return printEncryptionCost(r.Medians)
@@ -95,23 +94,23 @@ func (c *relayCmd) newKeyFile(ctx context.Context) (path string, remove func(), 
 	return path, remove, nil
 }
 
-// withSetting returns o with one more setting for each node, in the syntax of subject.Configure.
-func withSetting(o subject.QuorumtaOptions, setting func(node string) string) subject.QuorumtaOptions {
+// withSetting returns o with one more setting for each node, in the syntax of harness.AddSettings.
+func withSetting(o harness.QuorumtaOptions, setting func(node string) string) harness.QuorumtaOptions {
 	edit := o.Edit
 	o.Edit = func(node string, config []byte) []byte {
 		if edit != nil {
 			config = edit(node, config)
 		}
-		return subject.Configure(config, setting(node))
+		return harness.AddSettings(config, setting(node))
 	}
 	return o
 }
 
 // printEncryptionCost compares each encrypted subject with its plaintext twin. It fails if there is no such pair.
-func printEncryptionCost(medians []work.Result) error {
+func printEncryptionCost(medians []throughput.Result) error {
 	err := errors.New("the cost of encryption is unknown, because no cluster was measured both with and without it")
 	for _, off := range medians {
-		i := slices.IndexFunc(medians, func(r work.Result) bool { return r.Cell == off.Cell && r.Subject == off.Subject+encryptedSuffix })
+		i := slices.IndexFunc(medians, func(r throughput.Result) bool { return r.Cell == off.Cell && r.Subject == off.Subject+encryptedSuffix })
 		if i < 0 {
 			continue
 		}

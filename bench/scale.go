@@ -10,12 +10,10 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"quorumta/bench/cost"
+	"quorumta/bench/harness"
 	"quorumta/bench/measure"
-	"quorumta/bench/plot"
-	"quorumta/bench/subject"
-	"quorumta/bench/submission"
-	"quorumta/bench/work"
+	"quorumta/bench/report"
+	"quorumta/bench/throughput"
 )
 
 // scaleCmd implements "bench scale".
@@ -46,19 +44,19 @@ func (c *scaleCmd) Run(ctx context.Context) error {
 }
 
 // measure runs each cluster size once per round. It stops at a cluster that does not relay all of its mail.
-func (c *scaleCmd) measure(ctx context.Context) (reports []cost.Report, err error) {
+func (c *scaleCmd) measure(ctx context.Context) (reports []throughput.CostReport, err error) {
 	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
-	site, err := submission.New(dir)
+	site, err := throughput.NewSubmissionSetup(dir)
 	if err != nil {
 		return nil, err
 	}
 	for round := 1; round <= c.Rounds; round++ {
 		for _, nodes := range c.Nodes {
-			r, err := cost.Measure(ctx, c.options(nodes, site))
+			r, err := throughput.MeasureCost(ctx, c.options(nodes, site))
 			if err != nil {
 				return reports, err
 			}
@@ -75,7 +73,7 @@ func (c *scaleCmd) measure(ctx context.Context) (reports []cost.Report, err erro
 
 // checkKeptUp returns an error unless the cluster relayed the load that was offered. Costs at different loads
 // are not comparable.
-func checkKeptUp(got work.Result) error {
+func checkKeptUp(got throughput.Result) error {
 	if got.Refused > 0 || !got.Complete() {
 		return fmt.Errorf("%d messages were accepted, %d rejected, %d delivered and %d duplicated", got.Accepted, got.Refused, got.Delivered, got.Copies)
 	}
@@ -92,13 +90,13 @@ var replicasSetting = regexp.MustCompile(`(?m)^  replicas:.*\n`)
 const scaleLimits = `rates: [{name: accounts, per: client.login, messages: 100000/1h}, {name: guessing, per: client.ip, failed_logins: 10/1h}]`
 
 // options describes the cluster and the load for one cluster size.
-func (c *scaleCmd) options(nodes int, site *submission.Site) cost.Options {
+func (c *scaleCmd) options(nodes int, site *throughput.SubmissionSetup) throughput.CostOptions {
 	const sessionsPerNode = 4
-	o := cost.Options{
-		Cluster: subject.QuorumtaOptions{Binary: c.Binary, Nodes: nodes},
+	o := throughput.CostOptions{
+		Cluster: harness.QuorumtaOptions{Binary: c.Binary, Nodes: nodes},
 		Dir:     site.Dir,
-		Cell:    work.Cell{Size: c.Size, Sessions: sessionsPerNode * nodes, PerConnection: 100, Rate: c.PerShard * float64(nodes)},
-		Work:    work.Options{For: c.For, Warm: 2 * time.Second, Drain: 30 * time.Second},
+		Cell:    throughput.Workload{Size: c.Size, Sessions: sessionsPerNode * nodes, PerConnection: 100, Rate: c.PerShard * float64(nodes)},
+		Work:    throughput.Options{For: c.For, Warm: 2 * time.Second, Drain: 30 * time.Second},
 		Idle:    c.Idle, NoSyncs: c.NoSyncs, NoAllocations: true,
 	}
 	if c.Rate > 0 {
@@ -109,19 +107,19 @@ func (c *scaleCmd) options(nodes int, site *submission.Site) cost.Options {
 	}
 	o.Cluster.Edit = func(_ string, config []byte) []byte {
 		if c.Login {
-			config = subject.Configure(site.Configure(config), scaleLimits)
+			config = harness.AddSettings(site.Configure(config), scaleLimits)
 		}
-		return subject.Configure(replicasSetting.ReplaceAll(config, nil), fmt.Sprint("cluster.replicas: ", c.Replicas))
+		return harness.AddSettings(replicasSetting.ReplaceAll(config, nil), fmt.Sprint("cluster.replicas: ", c.Replicas))
 	}
 	return o
 }
 
 // printScale prints each cost per message, for the whole cluster and for the node on which it is highest.
-func printScale(reports []cost.Report) error {
+func printScale(reports []throughput.CostReport) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "nodes\tround\taccept/s\tdot p50 ms\tp99\tCPU ms\tbusiest\tsent KB\tbusiest\tsyncs\tbusiest\twritten/byte\tidle % of a core per node\t")
 	for _, r := range reports {
-		var top cost.Node
+		var top throughput.NodeCost
 		for _, n := range r.Nodes {
 			top.CPU, top.Sent, top.Syncs = max(top.CPU, n.CPU), max(top.Sent, n.Sent), max(top.Syncs, n.Syncs)
 		}
@@ -137,15 +135,15 @@ func printScale(reports []cost.Report) error {
 }
 
 // drawCPU plots the CPU time per message in the first round.
-func (c *scaleCmd) drawCPU(reports []cost.Report) error {
-	sum, each := plot.Series{Name: "all nodes", Dots: true}, plot.Series{Name: "each node", Dots: true}
+func (c *scaleCmd) drawCPU(reports []throughput.CostReport) error {
+	sum, each := report.Series{Name: "all nodes", Dots: true}, report.Series{Name: "each node", Dots: true}
 	for _, r := range reports {
 		if nodes := float64(len(r.Nodes)); r.Result.Round == 1 {
-			sum.Points = append(sum.Points, plot.Point{X: nodes, Y: r.Sum.CPU})
-			each.Points = append(each.Points, plot.Point{X: nodes, Y: r.Sum.CPU / nodes})
+			sum.Points = append(sum.Points, report.Point{X: nodes, Y: r.Sum.CPU})
+			each.Points = append(each.Points, report.Point{X: nodes, Y: r.Sum.CPU / nodes})
 		}
 	}
-	return draw(c.Out, "cpu", plot.Lines{
-		Title: "CPU time per message, " + work.Size(int64(c.Size)), XLabel: "nodes", YLabel: "ms", Series: []plot.Series{sum, each},
+	return draw(c.Out, "cpu", report.LineChart{
+		Title: "CPU time per message, " + throughput.FormatSize(int64(c.Size)), XLabel: "nodes", YLabel: "ms", Series: []report.Series{sum, each},
 	})
 }

@@ -8,10 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/lookup"
-	"quorumta/bench/proc"
-	"quorumta/bench/trial"
+	"quorumta/bench/scale"
 )
 
 // searchCmd implements "bench search".
@@ -31,7 +30,7 @@ type searchCmd struct {
 // Run builds a message history and measures searches in it.
 func (c *searchCmd) Run(ctx context.Context) error {
 	if c.Running != "" {
-		nodes, err := proc.Running(c.Binary, c.Running)
+		nodes, err := harness.RunningNodes(c.Binary, c.Running)
 		if err != nil {
 			return err
 		}
@@ -43,7 +42,7 @@ func (c *searchCmd) Run(ctx context.Context) error {
 	}
 	defer remove()
 	start := time.Now()
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Backup: c.Backup})
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork, Backup: c.Backup})
 	if err != nil {
 		return err
 	}
@@ -76,16 +75,16 @@ func (c *searchCmd) Run(ctx context.Context) error {
 }
 
 // search waits for the nodes' indexes, calls send to start background load, and measures the searches.
-func (c *searchCmd) search(ctx context.Context, nodes []*proc.Node, send func()) error {
+func (c *searchCmd) search(ctx context.Context, nodes []*harness.Node, send func()) error {
 	start := time.Now()
-	if err := lookup.Ready(ctx, nodes); err != nil {
+	if err := scale.WaitIndexed(ctx, nodes); err != nil {
 		return err
 	}
 	fmt.Printf("all nodes built their indexes after %.0f s\n", time.Since(start).Seconds())
-	known, err := lookup.Sample(ctx, nodes, c.Rounds)
+	known, err := scale.SampleMessages(ctx, nodes, c.Rounds)
 	if err != nil {
 		return err
 	}
 	send()
-	return lookup.Measure(ctx, nodes, known, os.Stdout)
+	return scale.MeasureSearches(ctx, nodes, known, os.Stdout)
 }

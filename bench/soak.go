@@ -10,8 +10,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/bench/internal/provenance"
-	"quorumta/bench/internal/uptime"
+	"quorumta/bench/harness"
 	"quorumta/bench/soak"
 )
 
@@ -47,11 +46,11 @@ func (c *soakCmd) Run(ctx context.Context, k *kong.Context) error {
 	if !c.NoRestarts {
 		return c.Command.Run(ctx)
 	}
-	record, err := provenance.Begin(ctx, c.Binary)
+	record, err := harness.NewProvenance(ctx, c.Binary)
 	if err != nil {
 		return err
 	}
-	o := uptime.Options{
+	o := soak.UptimeOptions{
 		Binary: c.Binary, Dir: c.Dir, Nodes: c.Nodes, Messages: c.Messages, SizeBytes: c.Size, Sessions: c.Sessions,
 		Drain: c.Drain, Progress: os.Stderr,
 	}
@@ -63,7 +62,7 @@ func (c *soakCmd) Run(ctx context.Context, k *kong.Context) error {
 		defer remove()
 		o.Dir = dir
 	}
-	report, err := uptime.Run(ctx, o)
+	report, err := soak.RunUptime(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -73,7 +72,7 @@ func (c *soakCmd) Run(ctx context.Context, k *kong.Context) error {
 }
 
 // save writes the report to the file of --json, if any.
-func (c *soakCmd) save(report uptime.Report) error {
+func (c *soakCmd) save(report soak.UptimeReport) error {
 	if c.JSON == "" {
 		return nil
 	}

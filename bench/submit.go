@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"os"
 
-	"quorumta/bench/peers"
-	"quorumta/bench/subject"
-	"quorumta/bench/submission"
+	"quorumta/bench/harness"
+	"quorumta/bench/throughput"
 )
 
 // submitCmd implements "bench submit".
@@ -25,24 +24,24 @@ func (c *submitCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	site, err := submission.New(dir)
+	site, err := throughput.NewSubmissionSetup(dir)
 	if err != nil {
 		return err
 	}
 	p := c.plan()
 	p.Dial = site.Dial
 	for _, n := range c.Nodes {
-		p.Kinds = append(p.Kinds, subject.Quorumta(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, site.Configure)))
+		p.Kinds = append(p.Kinds, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, site.Configure)))
 	}
 	if c.Alone {
 		return c.compare(ctx, p)
 	}
-	installRoot, err := peers.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.Rooms)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(os.Stderr, "installing Postfix and Dovecot")
-	postfix, err := peers.InstallSubmission(ctx, installRoot, site)
+	postfix, err := throughput.InstallSubmission(ctx, installRoot, site)
 	if err != nil {
 		return err
 	}

@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
 	"quorumta/bench/sink"
-	"quorumta/bench/verdict"
 )
 
 // verdictCmd implements "bench verdict".
@@ -106,16 +106,16 @@ func waitForRecipients(ctx context.Context, s *sink.Sink, recipients int64, idle
 }
 
 // newJudge returns a Judge that knows the in-doubt recipients in the events file, if one is named.
-func newJudge(events string) (*verdict.Judge, error) {
-	var d verdict.Doubts
+func newJudge(events string) (*harness.Judge, error) {
+	var d harness.InDoubtCounts
 	if events == "" {
-		return verdict.NewJudge(d), nil
+		return harness.NewJudge(d), nil
 	}
 	err := readFile(events, func(r io.Reader) (err error) {
-		d, err = verdict.ReadDoubts(r)
+		d, err = harness.ReadInDoubtCounts(r)
 		return err
 	})
-	return verdict.NewJudge(d), err
+	return harness.NewJudge(d), err
 }
 
 // readFile opens path and passes it to read.
@@ -132,7 +132,7 @@ func readFile(path string, read func(io.Reader) error) error {
 }
 
 // printVerdict prints v and returns errVerdict if it is negative.
-func printVerdict(v verdict.Verdict, asJSON bool) error {
+func printVerdict(v harness.Verdict, asJSON bool) error {
 	print := v.Print
 	if asJSON {
 		print = func(w io.Writer) error { return printJSON(w, v) }

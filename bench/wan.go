@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/bench/far"
-	"quorumta/bench/netns"
-	"quorumta/bench/work"
+	"quorumta/bench/faults"
+	"quorumta/bench/inject"
+	"quorumta/bench/throughput"
 )
 
 // wanCmd implements "bench far".
@@ -25,7 +25,7 @@ func (c *wanCmd) Run(ctx context.Context) (err error) {
 	if len(c.Nodes) != 1 || len(c.Delays) == 0 {
 		return errors.New("specify one cluster size and at least one delay, as in --nodes 3 --delays 0,20ms")
 	}
-	site, err := far.NewSite(ctx, c.Nodes[0])
+	site, err := faults.NewWAN(ctx, c.Nodes[0])
 	if err != nil {
 		return err
 	}
@@ -34,10 +34,10 @@ func (c *wanCmd) Run(ctx context.Context) (err error) {
 	p.Hop.Listen = site.Hop()
 	delays := map[string]time.Duration{}
 	for _, d := range c.Delays {
-		k := site.Kind(d.String(), netns.Shape{Delay: d, Ordered: true}, c.options(c.Nodes[0]))
+		k := site.Kind(d.String(), inject.LinkShape{Delay: d, Ordered: true}, c.options(c.Nodes[0]))
 		delays[k.Name] = d
 		p.Kinds = append(p.Kinds, k)
 	}
 	p.Then, p.Of = c.Share, slices.Min(c.Delays).String()
-	return c.compareWithTable(ctx, func(r work.Report) error { return far.Print(os.Stdout, r.Medians, delays) }, p)
+	return c.compareWithTable(ctx, func(r throughput.Report) error { return faults.PrintWANResults(os.Stdout, r.Medians, delays) }, p)
 }

@@ -10,9 +10,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
-	"quorumta/bench/trial"
 )
 
 // webUICmd implements "bench view".
@@ -34,8 +33,8 @@ func (c *webUICmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Edit: func(_ string, config []byte) []byte {
-		return proc.EnableWebUI(config)
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
+		return harness.EnableWebUI(config)
 	}})
 	if err != nil {
 		return err
@@ -70,8 +69,8 @@ func (c *webUICmd) Run(ctx context.Context) error {
 
 // measurePages logs in at each node, requests each page repeatedly from the nodes in turn, and prints the
 // response times.
-func (c *webUICmd) measurePages(ctx context.Context, nodes []*proc.Node) error {
-	var browsers []*proc.Browser
+func (c *webUICmd) measurePages(ctx context.Context, nodes []*harness.Node) error {
+	var browsers []*harness.Browser
 	for _, n := range nodes {
 		b, err := n.LogIn(ctx)
 		if err != nil {

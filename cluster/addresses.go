@@ -33,14 +33,14 @@ type addressBook struct {
 	// redirected holds a value after an address has changed outside Addresses.
 	redirected chan struct{}
 
-	mu       sync.Mutex        // guards the rest
-	routes   map[string]*route // by Raft ID
+	mu       sync.Mutex              // guards the rest
+	routes   map[string]*memberRoute // by Raft ID
 	departed map[string]departedMember
 	previous map[string]string
 }
 
-// route holds the known addresses of one member.
-type route struct {
+// memberRoute holds the known addresses of one member.
+type memberRoute struct {
 	// dialed is the address in use. since is when it was chosen, or when the member last was responsive.
 	dialed string
 	since  time.Time
@@ -64,7 +64,7 @@ type departedMember struct {
 func (n *Node) newAddressBook() *addressBook {
 	return &addressBook{
 		self: n.identity.RaftID(), seeds: n.o.Members, stored: n.identity.Addresses, alive: n.isResponsive,
-		redirected: make(chan struct{}, 1), routes: map[string]*route{}, departed: map[string]departedMember{},
+		redirected: make(chan struct{}, 1), routes: map[string]*memberRoute{}, departed: map[string]departedMember{},
 	}
 }
 
@@ -144,7 +144,7 @@ func (b *addressBook) KnowsNewAddress(id string) bool {
 }
 
 // redirectLocked switches a member to another address, and wakes the caller of Addresses.
-func (b *addressBook) redirectLocked(r *route, address string, now time.Time) {
+func (b *addressBook) redirectLocked(r *memberRoute, address string, now time.Time) {
 	r.dialed = address
 	r.since = now
 	select {
@@ -185,7 +185,7 @@ func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]st
 			all[name] = p.address
 		}
 	}
-	maps.DeleteFunc(b.routes, func(id string, _ *route) bool { return !m.Current(id) })
+	maps.DeleteFunc(b.routes, func(id string, _ *memberRoute) bool { return !m.Current(id) })
 	for _, x := range m.Members {
 		all[x.Name] = b.chooseAddressLocked(x, now)
 	}
@@ -205,7 +205,7 @@ func (b *addressBook) chooseAddressLocked(x control.Member, now time.Time) strin
 	alive := b.alive(x.Name)
 	switch {
 	case r == nil:
-		r = &route{dialed: cmp.Or(stored, x.Address), since: now, relayed: map[string]string{}}
+		r = &memberRoute{dialed: cmp.Or(stored, x.Address), since: now, relayed: map[string]string{}}
 		b.routes[x.RaftID()] = r
 	case r.mapped != x.Address && !(alive && r.dialed == r.ping.Address):
 		r.dialed = x.Address

@@ -5,13 +5,10 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
-	"quorumta/cluster/digest"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
-	"quorumta/cluster/internal/bootstrap"
-	"quorumta/cluster/lead"
-	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 )
 
 // methodPing is the RPC that fetches a member's status report. As with all RPCs between nodes, its name and
@@ -21,7 +18,7 @@ const methodPing rpc.Method[pingRequest, pingResponse] = "cluster.ping"
 // registerHandlers registers the RPC handlers of this package.
 func (n *Node) registerHandlers() {
 	methodPing.Handle(n, n.servePing)
-	bootstrap.Method.Handle(n, n.first.agreement.Status)
+	methodBootstrap.Handle(n, n.first.agreement.Status)
 	n.port.HandleIntroductions(n.receiveMap)
 	methodMap.Handle(n, func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil })
 	methodCommand.Handle(n, func(ctx context.Context, o controller.Command) (struct{}, error) {
@@ -36,17 +33,17 @@ func (n *Node) registerHandlers() {
 	methodReleased.Handle(n, n.serveReleased)
 	methodAssessLeader.Handle(n, n.serveAssessment)
 	methodPromises.Handle(n, n.servePromises)
-	lead.TransferRPC.Handle(n, n.leaderMover.HandleTransfer)
-	lead.NoticeRPC.Handle(n, n.leaderMover.HandleNotice)
-	digest.CompareRPC.Handle(n, n.digests.Compare)
-	digest.AtRPC.Handle(n, n.digests.At)
-	digest.VerdictRPC.Handle(n, n.digests.HandleVerdict)
+	controller.TransferRPC.Handle(n, n.leaderMover.HandleTransfer)
+	controller.TransferNoticeRPC.Handle(n, n.leaderMover.HandleNotice)
+	health.CompareRPC.Handle(n, n.digests.Compare)
+	health.DigestAtRPC.Handle(n, n.digests.At)
+	health.VerdictRPC.Handle(n, n.digests.HandleVerdict)
 }
 
 // report returns this node's status, which it sends in response to a ping.
-func (n *Node) report() peers.Report {
+func (n *Node) report() health.Report {
 	c := n.clusterMap.Current()
-	r := peers.Report{
+	r := health.Report{
 		Boot:        n.boot,
 		Incarnation: n.identity.Incarnation(),
 		Version:     n.o.Version,
@@ -66,14 +63,14 @@ func (n *Node) report() peers.Report {
 		KeyUse:      n.recentKeyUse(),
 		Alike:       n.sharedSettings(),
 		Map:         c.Version,
-		Shards:      map[ShardID]peers.Replica{},
+		Shards:      map[ShardID]health.ReplicaReport{},
 	}
 	for _, h := range localOf(n).replicas.All() {
 		r.Shards[h.shard] = localOf(n).replicaReport(h, c)
 	}
 	for _, shard := range n.identity.Replicas() {
 		if n.identity.Stage(shard) == identity.Damaged {
-			r.Shards[shard] = peers.Replica{Stopped: true, Lost: true}
+			r.Shards[shard] = health.ReplicaReport{Stopped: true, Lost: true}
 		}
 	}
 	return r

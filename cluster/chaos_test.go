@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // Under load, a seeded schedule cuts links, pauses and kills nodes, and transfers leadership. No shard ever

@@ -11,10 +11,10 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
-	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 // ErrClone is returned by Run or Open when this node duplicates a running member, or a running cluster.
@@ -34,7 +34,7 @@ type pingRequest struct {
 
 // pingResponse is a member's report, and its verdict on the caller.
 type pingResponse struct {
-	peers.Report
+	health.Report
 	// Clone is set if another process responds under the caller's name.
 	Clone bool `json:"clone,omitempty"`
 	// Moved maps Raft IDs to the addresses that members have reported, and that the cluster map may lack.
@@ -42,19 +42,19 @@ type pingResponse struct {
 }
 
 // ping requests another member's report. It stops this node if that member considers it a clone.
-func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
+func (n *Node) ping(ctx context.Context, name string) (health.Report, error) {
 	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, New: n.isNew(), Address: n.o.Members[n.o.Name]})
 	if errors.Is(err, wire.ErrForeign) {
 		n.pushMap(ctx, name)
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) && n.port.HungUp(name) {
-		err = errmark.With(err, peers.ErrExited)
+		err = errutil.Mark(err, health.ErrExited)
 	}
 	if err != nil {
 		return r.Report, err
 	}
 	if r.Clone {
-		err = fmt.Errorf("%w: %s", ErrClone, cloneText(name, n.o.Name))
+		err = fmt.Errorf("%w: %s", ErrClone, cloneErrorText(name, n.o.Name))
 		if n.isNew() {
 			n.shutDown(err) // an empty directory may still replace the member later
 		} else {
@@ -66,8 +66,8 @@ func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
 	return r.Report, err
 }
 
-// cloneText explains to a clone with the given name why a member has rejected it.
-func cloneText(member, name string) string {
+// cloneErrorText explains to a clone with the given name why a member has rejected it.
+func cloneErrorText(member, name string) string {
 	return fmt.Sprintf("%s reported that another process is already running as %s. Never start a copy of a node's files. "+
 		"To add a node, use a join token (quorumta cluster token); to move one, stop the original before you copy it", member, name)
 }

@@ -8,18 +8,17 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/errmark"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/errutil"
+	"quorumta/internal/rpc"
 )
 
 const methodCommand rpc.Method[controller.Command, struct{}] = "cluster.order"
 
 // Results of applying an entry in the control group.
 const (
-	resultApplied  fold.Result = 1
-	resultRejected fold.Result = 2
+	resultApplied  group.Result = 1
+	resultRejected group.Result = 2
 )
 
 // controlMachine is the state machine of the control group. It applies changes to the cluster map.
@@ -30,13 +29,13 @@ type controlMachine struct {
 }
 
 // Apply implements Machine.
-func (c *controlMachine) Apply(view fold.View, batch fold.Batch, entry fold.Entry) []fold.Result {
+func (c *controlMachine) Apply(view group.View, batch group.Batch, entry group.Entry) []group.Result {
 	m, ok := controller.Apply(view, batch, entry.Index, entry.Data)
 	if !ok {
-		return []fold.Result{resultRejected}
+		return []group.Result{resultRejected}
 	}
 	c.applied = &m
-	return []fold.Result{resultApplied}
+	return []group.Result{resultApplied}
 }
 
 // Publish implements Machine. A map is published only after it is stored, so that the content of the
@@ -55,13 +54,13 @@ func (c *controlMachine) Lead(uint64) {}
 func (c *controlMachine) Unlead() {}
 
 // Skipped implements Machine. A skipped change has no effect.
-func (c *controlMachine) Skipped(fold.View, fold.Batch, fold.Entry) []fold.Result { return nil }
+func (c *controlMachine) Skipped(group.View, group.Batch, group.Entry) []group.Result { return nil }
 
 // Restored implements Machine.
 func (c *controlMachine) Restored() {}
 
 // Empty implements Machine. The control group is never deleted.
-func (c *controlMachine) Empty(fold.View) bool { return false }
+func (c *controlMachine) Empty(group.View) bool { return false }
 
 // Checksum implements Machine.
 func (c *controlMachine) Checksum() uint64 { return 0 }
@@ -77,7 +76,7 @@ func (n *Node) controlMap() control.Map {
 		return control.Map{}
 	}
 	defer done()
-	return controller.Read(view)
+	return controller.ReadMap(view)
 }
 
 // controlGroup adapts the control group (shard 0) to controller.ControlGroup.
@@ -112,7 +111,7 @@ func (n *Node) newController() *controller.Controller {
 		Sight: n.observe(),
 		Ask: func(ctx context.Context, leader string, o controller.Command) error {
 			if n.Map().Restricted(leader) { // a command can contain secrets
-				return errmark.With(fmt.Errorf("the witness %s is still handing over the control group", leader), group.ErrNotLeader)
+				return errutil.Mark(fmt.Errorf("the witness %s is still handing over the control group", leader), group.ErrNotLeader)
 			}
 			_, err := methodCommand.Call(ctx, n.Call, leader, o)
 			return err

@@ -10,9 +10,9 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
-	"quorumta/cluster/group/fold"
+	"quorumta/cluster/group"
 	"quorumta/cluster/store"
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 // observedMachine calls observe after each entry, before its batch is stored.
@@ -21,7 +21,7 @@ type observedMachine struct {
 	observe func()
 }
 
-func (m observedMachine) Apply(view fold.View, batch fold.Batch, entry fold.Entry) []fold.Result {
+func (m observedMachine) Apply(view group.View, batch group.Batch, entry group.Entry) []group.Result {
 	defer m.observe()
 	return m.controlMachine.Apply(view, batch, entry)
 }
@@ -49,15 +49,15 @@ func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
 	requireVersion := func(phase string, want uint64) {
 		view := state.View()
 		defer view.Close()
-		if published, stored := node.Map().Version, controller.Read(view).Version; published != want || stored != want {
+		if published, stored := node.Map().Version, controller.ReadMap(view).Version; published != want || stored != want {
 			t.Errorf("%s, version %d is published and version %d is stored, want %d for both", phase, published, stored, want)
 		}
 	}
-	fold.New(fold.Options{
+	group.NewFSM(group.FSMOptions{
 		Machine: observedMachine{&controlMachine{node: node}, func() { requireVersion("during the batch", 0) }},
 		State:   state,
 		Durable: func(uint64) error { return nil },
-		Kept:    func(*raft.Log) (ref rows.Ref, kept bool) { return ref, false },
+		Kept:    func(*raft.Log) (ref statedb.Ref, kept bool) { return ref, false },
 		Applied: func(time.Duration, int) {},
 		Log:     log,
 	}).Apply(&raft.Log{Index: 1, Term: 1, Type: raft.LogCommand, Data: change})

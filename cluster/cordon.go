@@ -9,9 +9,9 @@ import (
 // SetCordoned cordons or uncordons a member. A cordoned member votes, but leads only the groups that no other
 // member can lead. The setting outlasts restarts and new incarnations.
 func (n *Node) SetCordoned(ctx context.Context, name string, cordoned bool) error {
-	act := controller.Uncordon
+	act := controller.ActionUncordon
 	if cordoned {
-		act = controller.Cordon
+		act = controller.ActionCordon
 	}
 	return n.controller.Submit(ctx, controller.Command{Act: act, Name: name})
 }

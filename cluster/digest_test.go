@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/cluster/digest"
-	"quorumta/internal/test/sim"
-	"quorumta/internal/test/testenv"
+	"quorumta/cluster/health"
+	"quorumta/internal/testenv"
+	"quorumta/test/sim"
 )
 
 // stopped returns why the node's replica of shard 1 has stopped, or "".
@@ -113,7 +113,7 @@ func TestDigestReportsUnreachableReplica(t *testing.T) {
 			if elapsed := time.Since(start); err != nil || elapsed > 6*time.Second {
 				w.t.Errorf("Digest(deep=%t) returned %v after %v, want nil within 6s", deep, err, elapsed)
 			}
-			missing := slices.IndexFunc(digests[0].Replicas, func(r digest.Replica) bool { return r.Error != "" })
+			missing := slices.IndexFunc(digests[0].Replicas, func(r health.ReplicaDigest) bool { return r.Error != "" })
 			if digests[0].Differs() || len(digests[0].Replicas) != 3 || missing < 0 || digests[0].Replicas[missing].Node != lost {
 				w.t.Errorf("Digest(deep=%t) with %s paused = %+v, want three replicas with an error for that one", deep, lost, digests[0].Replicas)
 			}

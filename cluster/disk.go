@@ -10,23 +10,23 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/disk"
 	"quorumta/cluster/group"
+	"quorumta/cluster/health"
 	"quorumta/cluster/store"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 // newDiskWatch creates the monitor for the latency and free space of this node's disk.
-func (n *Node) newDiskWatch() (*disk.Watch, error) {
-	return disk.New(disk.Options{
-		Ages: func() (ages []disk.Age) {
+func (n *Node) newDiskWatch() (*health.DiskMonitor, error) {
+	return health.NewDiskMonitor(health.DiskOptions{
+		Ages: func() (ages []health.PendingWrite) {
 			for _, r := range localOf(n).replicas.All() {
 				age := r.DiskAge()
-				ages = append(ages, disk.Age{Age: age, Leads: age > group.SlowDisk && (r.Status().Leads || r.HasUnsyncedEntries())})
+				ages = append(ages, health.PendingWrite{Age: age, Leads: age > group.SlowDiskAge && (r.Status().Leads || r.HasUnsyncedEntries())})
 			}
 			return ages
 		},
-		Slow:    group.SlowDisk,
+		Slow:    group.SlowDiskAge,
 		Excused: func() bool { return n.majorityHasSlowDisks() || localOf(n).store.Waits() },
 		Fail:    n.fatal,
 		Free:    n.freeDiskBytes,
@@ -121,9 +121,9 @@ func (n *Node) Accepting(shard ShardID) error {
 	case s.Retiring:
 		return fmt.Errorf("shard %d: %w", shard, ErrShardRetiring)
 	case n.failure() != nil || n.Waiting() != nil:
-		return errmark.With(cmp.Or(n.failure(), n.Waiting(), ErrStarting), group.ErrNotLeader)
+		return errutil.Mark(cmp.Or(n.failure(), n.Waiting(), ErrStarting), group.ErrNotLeader)
 	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
-		return errmark.With(errors.New("this node's disk is too slow to accept mail for the shard"), group.ErrNotLeader)
+		return errutil.Mark(errors.New("this node's disk is too slow to accept mail for the shard"), group.ErrNotLeader)
 	}
 	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
 		return err
@@ -197,12 +197,12 @@ func (n *Node) checkLeaderReachable(shard ShardID) error {
 	if leader := n.Leader(shard); leader != n.o.Name {
 		// A replica that has just started suspects its leader late or not at all, so silence counts too.
 		if !n.isResponsive(leader) || (open && (r.LeaderFailed() || (r.Silent(time.Second) && n.peers.Overdue(leader)))) {
-			return errmark.With(errors.New("the shard has no reachable leader"), group.ErrNotLeader)
+			return errutil.Mark(errors.New("the shard has no reachable leader"), group.ErrNotLeader)
 		}
 		return nil
 	}
 	if !open || !r.MayPropose() {
-		return errmark.With(errors.New("this node leads the shard, but is still taking over or has lost contact with a quorum"), group.ErrNotLeader)
+		return errutil.Mark(errors.New("this node leads the shard, but is still taking over or has lost contact with a quorum"), group.ErrNotLeader)
 	}
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/internal/test/sim"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/test/sim"
 )
 
 // stalls unblocks the simulated disks when virtual time stalls.

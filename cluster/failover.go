@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 )
 
 const (
@@ -25,7 +25,7 @@ var _ group.Peers = groupPeers{}
 
 // Refused implements group.Peers.
 func (p groupPeers) Refused(ctx context.Context, id raft.ServerID) bool {
-	err := p.node.port.Probe(ctx, nameOf(id))
+	err := p.node.port.Probe(ctx, nodeNameOf(id))
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
@@ -37,7 +37,7 @@ type assessmentRequest struct {
 
 // Standing implements group.Peers.
 func (p groupPeers) Standing(ctx context.Context, id raft.ServerID, shard uint16, dead raft.ServerID) (group.LeaderAssessment, error) {
-	return methodAssessLeader.Call(ctx, p.node.Call, nameOf(id), assessmentRequest{shard, dead})
+	return methodAssessLeader.Call(ctx, p.node.Call, nodeNameOf(id), assessmentRequest{shard, dead})
 }
 
 // serveAssessment returns the local replica's assessment of a leader that the caller suspects to be dead.
@@ -59,7 +59,7 @@ type promisesRequest struct {
 // promises returns a shard's group.Options.Promises.
 func (p groupPeers) promises(shard ShardID) func(context.Context, raft.ServerID, uint64) (group.Promises, error) {
 	return func(ctx context.Context, voter raft.ServerID, term uint64) (group.Promises, error) {
-		return methodPromises.Call(ctx, p.node.Call, nameOf(voter), promisesRequest{shard, voter, term})
+		return methodPromises.Call(ctx, p.node.Call, nodeNameOf(voter), promisesRequest{shard, voter, term})
 	}
 }
 
@@ -91,6 +91,6 @@ func (n *Node) AwaitExclusive(ctx context.Context, shard ShardID, term uint64) e
 func (n *Node) Suspects(name string) bool {
 	return slices.ContainsFunc(localOf(n).replicas.All(), func(r *replica) bool {
 		id := r.Suspect()
-		return id != "" && nameOf(id) == name
+		return id != "" && nodeNameOf(id) == name
 	})
 }

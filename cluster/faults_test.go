@@ -13,7 +13,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/group"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // A dead leader is replaced within about a second, without waiting for Raft's timeout of one to two seconds

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/internal/bootstrap"
 	"quorumta/cluster/wire"
 )
 
@@ -40,7 +39,7 @@ var ErrStarting = errors.New("waiting to become a cluster member")
 
 // firstStart is the state of a node that is not a member yet, or has not passed checkStartup.
 type firstStart struct {
-	agreement *bootstrap.Agreement
+	agreement *bootstrapAgreement
 	waiting   atomic.Pointer[error]            // nil once the node may accept mail
 	called    atomic.Pointer[unrecognizedCall] // the last call that noteUnrecognizedCall recorded
 	joins     bool                             // the node was not a member when it was opened
@@ -83,7 +82,7 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 // prepareFirstStart sets up the bootstrap agreement, and marks a node that must wait as waiting. Open
 // calls it after creating the map cache.
 func (n *Node) prepareFirstStart() {
-	o := bootstrap.Options{
+	o := bootstrapOptions{
 		Self: n.member, Addresses: n.o.Members, Replication: n.o.Replication, Shards: n.o.Shards,
 		Restore: n.identity.Restore, Map: n.Map, Call: n.Call,
 	}
@@ -96,7 +95,7 @@ func (n *Node) prepareFirstStart() {
 	if n.first.joins || n.needsStartupChecks() {
 		n.first.waiting.Store(&ErrStarting)
 	}
-	n.first.agreement = bootstrap.New(o)
+	n.first.agreement = newBootstrapAgreement(o)
 }
 
 // initialMembers returns the members that this node may bootstrap a cluster with. There are none if the
@@ -164,7 +163,7 @@ func (n *Node) tryBecomeMember(ctx context.Context, m control.Map, waited time.D
 		return n.replaceIncarnation(ctx, m)
 	case len(initial) == 0:
 		return n.requestMap(ctx)
-	case len(initial) == 1 && waited < listenPeriod:
+	case len(initial) == 1 && waited < startupListenPeriod:
 		return nil
 	case len(initial) == 1 && n.checkCallers() != nil:
 		return n.checkCallers()
@@ -185,7 +184,7 @@ func (n *Node) requestMap(ctx context.Context) error {
 			return nil
 		}
 		if errors.Is(err, wire.ErrForeign) {
-			reasons = append(reasons, bootstrap.Rejected(name))
+			reasons = append(reasons, bootstrapRejectedError(name))
 		}
 	}
 	if len(reasons) > 0 {

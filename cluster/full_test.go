@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // A partitioned node whose disk is completely full, including its reserve, waits for space and then rejoins.

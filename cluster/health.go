@@ -8,11 +8,11 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster/group"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
-// health records whether the node has failed, and why.
-type health struct {
+// failureState records whether the node has failed, and why.
+type failureState struct {
 	failed    atomic.Pointer[error] // why the node has stopped acknowledging writes
 	ended     atomic.Pointer[error] // why the node shut itself down; returned by Run
 	closePort atomic.Pointer[context.CancelFunc]
@@ -20,14 +20,14 @@ type health struct {
 }
 
 // close closes the cluster port, which makes Run return.
-func (h *health) close() {
+func (h *failureState) close() {
 	if closePort := h.closePort.Load(); closePort != nil {
 		(*closePort)()
 	}
 }
 
 // shutdownCause returns the error with which the node shut itself down, or nil.
-func (h *health) shutdownCause() error {
+func (h *failureState) shutdownCause() error {
 	if err := h.ended.Load(); err != nil {
 		return *err
 	}
@@ -57,7 +57,7 @@ func (n *Node) shutDown(err error) {
 // failure returns an error wrapping ErrStopped once fatal or shutDown has been called, and nil before.
 func (n *Node) failure() error {
 	if err := n.health.failed.Load(); err != nil {
-		return errmark.With(fmt.Errorf("this node has stopped: %w", *err), group.ErrStopped)
+		return errutil.Mark(fmt.Errorf("this node has stopped: %w", *err), group.ErrStopped)
 	}
 	return nil
 }

@@ -10,9 +10,9 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/errmark"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
+	"quorumta/internal/rpc"
 )
 
 // RPC methods that return an item's content, decrypted and as it is stored.
@@ -29,7 +29,7 @@ var ErrNoContent = errors.New("no reachable member has a copy of the requested c
 // keep. The cluster map lists them, so every member learns of the change through MapChanged. With encryption on,
 // the content is stored encrypted. If x.Key is set, content is already encrypted with that key, and x has its Hash.
 func (n *Node) Keep(ctx context.Context, x control.Item, content []byte, before uint64, keep int) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.StoreItem, Item: &x, Content: content, Index: before, Count: keep})
+	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionStoreItem, Item: &x, Content: content, Index: before, Count: keep})
 }
 
 // Content returns an item's decrypted content from this node or another one, after verifying its hash. Every error
@@ -37,7 +37,7 @@ func (n *Node) Keep(ctx context.Context, x control.Item, content []byte, before 
 // at any time after the caller has read the map. MapChanged then announces the newer version.
 func (n *Node) Content(ctx context.Context, x control.Item) (content []byte, err error) {
 	if x.Unreadable() { // MapChanged announces the item again once it is readable
-		return nil, errmark.With(fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}), ErrNoContent)
+		return nil, errutil.Mark(fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}), ErrNoContent)
 	}
 	err = n.fetchItem(x, func(from string) (err error) {
 		content, err = methodContent.Call(ctx, n.Call, from, x.Number)
@@ -96,9 +96,9 @@ func (n *Node) fetchItem(x control.Item, fetch func(from string) error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, control.ErrVersionConflict):
-		err = errmark.With(control.ErrVersionConflict, ErrNoContent)
+		err = errutil.Mark(control.ErrVersionConflict, ErrNoContent)
 	case errors.Is(own, encryption.ErrNoKey):
-		err = errmark.With(own, ErrNoContent)
+		err = errutil.Mark(own, ErrNoContent)
 	case !errors.Is(err, ErrNoContent):
 		err = errors.Join(ErrNoContent, err)
 	}
@@ -133,9 +133,9 @@ func (n *Node) readItem(number uint64) (storedItem, error) {
 		return storedItem{}, err
 	}
 	defer done()
-	m := controller.Read(view) // the node's copy of the map may be older or newer
+	m := controller.ReadMap(view) // the node's copy of the map may be older or newer
 	i := slices.IndexFunc(m.Items, func(x control.Item) bool { return x.Number == number })
-	switch content, ok := controller.Content(view, number); {
+	switch content, ok := controller.ItemContent(view, number); {
 	case ok && i >= 0:
 		return storedItem{m.Items[i], slices.Clone(content)}, nil
 	case i < 0 && m.Version > number:

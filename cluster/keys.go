@@ -8,9 +8,9 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
-	"quorumta/cluster/survey"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/errmark"
+	"quorumta/cluster/health"
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
 )
 
 // KeySource supplies a full node's encryption keys. Its methods must not block, and are called concurrently.
@@ -25,7 +25,7 @@ type KeySource interface {
 }
 
 // errAwaitingKey keeps a new cluster from storing its first mail unencrypted.
-var errAwaitingKey = errmark.With(errors.New("waiting until every full node has the same encryption key; quorumta cluster status shows the keys"), encryption.ErrNoKey)
+var errAwaitingKey = errutil.Mark(errors.New("waiting until every full node has the same encryption key; quorumta cluster status shows the keys"), encryption.ErrNoKey)
 
 // activeKeys implements encryption.Keys with a node's ring and its cluster map.
 type activeKeys struct{ node *Node }
@@ -89,7 +89,7 @@ func (n *Node) checkKeys(c *mapSnapshot) error {
 	}
 	ring := n.ring()
 	if ring == nil && ((c.Encrypted() && n.wantsKeys()) || n.awaitsKey(c)) {
-		return errmark.With(fmt.Errorf("no encryption key is loaded: %w", n.o.Keys.Err()), encryption.ErrNoKey)
+		return errutil.Mark(fmt.Errorf("no encryption key is loaded: %w", n.o.Keys.Err()), encryption.ErrNoKey)
 	}
 	for _, id := range c.neededKeys {
 		if _, err := ring.Key(id); err != nil {
@@ -119,18 +119,18 @@ func (n *Node) bootstrapMap() control.Map {
 }
 
 // Encryption returns the status of the cluster's encryption keys, as far as the live members report it.
-func (n *Node) Encryption() survey.Encryption {
+func (n *Node) Encryption() health.EncryptionStatus {
 	m := n.Map()
-	return survey.OfEncryption(m, n.observe().LiveReports(m))
+	return health.NewEncryptionStatus(m, n.observe().LiveReports(m))
 }
 
 // AbandonKey declares a key lost, so that the nodes accept mail without it. The items that it encrypts are
 // dropped, and the messages stay queued. It fails if any full node has the key or is down.
 func (n *Node) AbandonKey(ctx context.Context, id encryption.KeyID) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.AbandonKey, Key: id})
+	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionAbandonKey, Key: id})
 }
 
 // ReactivateKey makes a former key the active one. It fails unless that is the last key on every full node.
 func (n *Node) ReactivateKey(ctx context.Context, id encryption.KeyID) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ReactivateKey, Key: id})
+	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionReactivateKey, Key: id})
 }

@@ -19,9 +19,9 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/rpc"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/encryption"
+	"quorumta/internal/rpc"
+	"quorumta/internal/testenv"
 )
 
 // testKeys is a cluster.KeySource that a test changes.
@@ -89,7 +89,7 @@ func (w *world) diskContains(name, text string) bool {
 // PROTOCOL 67.
 func TestKeysAreActivatedRotatedAndRetired(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	keys, first, second := newKeyFiles(), encryption.Generate(), encryption.Generate()
+	keys, first, second := newKeyFiles(), encryption.GenerateKey(), encryption.GenerateKey()
 	inTunedWorld(t, 3, 0, keys.tune, func(w *world) {
 		w.put(1, "ready=1")
 		secrets := map[string]string{"small": randomText(60), "medium": randomText(4 << 10), "large": randomText(40 << 10)}
@@ -108,7 +108,7 @@ func TestKeysAreActivatedRotatedAndRetired(t *testing.T) {
 		}
 		old := keys["n1"].use(first)
 		keys["n2"].use(first)
-		keys["n3"].use(encryption.Generate())
+		keys["n3"].use(encryption.GenerateKey())
 		time.Sleep(time.Minute) // the secrets reach the states' tables
 		if e := w.node("n1").Encryption(); e.Active != 0 || !strings.Contains(e.Obstacle, "n3 lacks it") || found() != 9 {
 			w.t.Fatalf("with a wrong key on n3, the status is %+v and %d secrets are on disk; want no active key and 9", e, found())
@@ -145,10 +145,10 @@ func TestKeysAreActivatedRotatedAndRetired(t *testing.T) {
 
 func TestNodeWithoutKeyLeadsNothingButStaysAdministrable(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	keys, line := newKeyFiles(), encryption.Generate()
+	keys, line := newKeyFiles(), encryption.GenerateKey()
 	id := keys["n1"].use(line)
 	keys["n2"].use(line)
-	keys["n3"].use(encryption.Generate())
+	keys["n3"].use(encryption.GenerateKey())
 	inTunedWorld(t, 3, 0, keys.tune, func(w *world) {
 		keys["n3"].use(line)
 		w.awaitActive(id)
@@ -156,7 +156,7 @@ func TestNodeWithoutKeyLeadsNothingButStaysAdministrable(t *testing.T) {
 		node := w.node(name)
 		leads := func(shard cluster.ShardID) bool { _, ok := node.Term(shard); return ok }
 		w.within(2*time.Minute, name+" leads a shard", func() bool { return slices.ContainsFunc(node.Shards(), leads) })
-		keys[name].use(encryption.Generate())
+		keys[name].use(encryption.GenerateKey())
 		if _, err := node.Keys().Active(); !errors.Is(err, encryption.ErrNoKey) || node.MissingKey() == nil {
 			w.t.Errorf("Active() with a wrong key = %v, want ErrNoKey", err)
 		}
@@ -179,9 +179,9 @@ func TestNodeWithoutKeyLeadsNothingButStaysAdministrable(t *testing.T) {
 }
 
 func TestNewClusterWaitsForItsKey(t *testing.T) {
-	keys, line := newKeyFiles(), encryption.Generate()
+	keys, line := newKeyFiles(), encryption.GenerateKey()
 	id := keys["n1"].use(line)
-	keys["n2"].use(encryption.Generate())
+	keys["n2"].use(encryption.GenerateKey())
 	inTunedWorld(t, 2, 0, func(name string, o *cluster.Options) {
 		keys.tune(name, o)
 		o.Incarnations, o.FirstStart = nil, &cluster.FirstStart{Initial: []string{"n1", "n2"}}
@@ -223,7 +223,7 @@ func (s *syncedText) take() string {
 // withRestrictedWitness runs f with two full nodes and a witness, which led the control group when encryption was
 // turned on. log has the witness's output.
 func withRestrictedWitness(t *testing.T, f func(w *world, log *syncedText)) {
-	keys, line, log := newKeyFiles(), encryption.Generate(), new(syncedText)
+	keys, line, log := newKeyFiles(), encryption.GenerateKey(), new(syncedText)
 	inTunedWorld(t, 2, 0, func(name string, o *cluster.Options) {
 		if keys.tune(name, o); name == "w" {
 			o.Log = slog.New(slog.NewTextHandler(log, nil))
@@ -272,7 +272,7 @@ func TestRestrictedWitnessIsRefused(t *testing.T) {
 		}
 		self, _ := w.node("n1").Map().Member("w")
 		other, _ := w.node("n1").Map().Member("n1")
-		for _, o := range []controller.Command{{Act: controller.Token}, {Act: controller.Remove, Name: "n1"}, {Act: controller.Announce, Member: other}, {Act: controller.Announce, Member: self}} {
+		for _, o := range []controller.Command{{Act: controller.ActionCreateToken}, {Act: controller.ActionRemove, Name: "n1"}, {Act: controller.ActionAnnounce, Member: other}, {Act: controller.ActionAnnounce, Member: self}} {
 			err := call(ctx, leader, "cluster.order", o, &struct{}{})
 			if own := o.Member == self; own && err != nil || !own && !errors.Is(err, cluster.ErrRestricted) {
 				w.t.Errorf("the command %s for %q = %v, want success only for the witness's own entry", o.Act, o.Member.Name, err)

@@ -8,10 +8,10 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/peers"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/encryption"
+	"quorumta/cluster/group"
+	"quorumta/cluster/health"
+	"quorumta/internal/encryption"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -24,9 +24,9 @@ const (
 )
 
 // CountKeys implements Machine.
-func (c *controlMachine) CountKeys(view fold.View) peers.KeyCounts {
-	counts := peers.KeyCounts{Secrets: map[encryption.KeyID]uint64{}}
-	for _, x := range controller.Read(view).Items {
+func (c *controlMachine) CountKeys(view group.View) health.KeyCounts {
+	counts := health.KeyCounts{Secrets: map[encryption.KeyID]uint64{}}
+	for _, x := range controller.ReadMap(view).Items {
 		if !x.Empty() {
 			counts.Secrets[x.Key]++
 		}
@@ -35,7 +35,7 @@ func (c *controlMachine) CountKeys(view fold.View) peers.KeyCounts {
 }
 
 // SecretPrefix implements Machine.
-func (c *controlMachine) SecretPrefix() []byte { return []byte(controller.ContentPrefix) }
+func (c *controlMachine) SecretPrefix() []byte { return []byte(controller.ItemContentPrefix) }
 
 // ReportKeys sets a function that returns the keys of the data that this node stores outside its replicas, so that
 // they stay needed. It must be called before Run.
@@ -43,27 +43,27 @@ func (n *Node) ReportKeys(inUse func() []encryption.KeyID) { n.otherKeys = inUse
 
 // keyUseSample is the result of one check.
 type keyUseSample struct {
-	peers.KeyUse
+	health.KeyUse
 	at time.Time
 }
 
 // recentKeyUse returns which keys this node's data uses, or nil if encryption is off or there is no recent result.
-func (n *Node) recentKeyUse() *peers.KeyUse {
+func (n *Node) recentKeyUse() *health.KeyUse {
 	if s := n.keyUse.Load(); s != nil && time.Since(s.at) <= keyUseLifetime {
 		return &s.KeyUse
 	}
 	return nil
 }
 
-// keyWatch finds out which keys a node's data uses (PROTOCOL 67). It is owned by one goroutine.
-type keyWatch struct {
+// keyUseMonitor finds out which keys a node's data uses (PROTOCOL 67). It is owned by one goroutine.
+type keyUseMonitor struct {
 	node *Node
 	// lastActive holds the time at which each key was last seen to be active, or in use outside the replicas.
 	lastActive map[encryption.KeyID]time.Time
 	replicas   map[ShardID]*replicaKeys
 }
 
-// replicaKeys is what a keyWatch remembers about a replica.
+// replicaKeys is what a keyUseMonitor remembers about a replica.
 type replicaKeys struct {
 	// marks holds, by key, the applied index at which the key was last in use. The log may contain the key until it
 	// has been compacted up to there.
@@ -74,8 +74,8 @@ type replicaKeys struct {
 
 // watchKeyUse keeps the result of recentKeyUse up to date until ctx is done.
 func (n *Node) watchKeyUse(ctx context.Context) {
-	w := keyWatch{node: n, lastActive: map[encryption.KeyID]time.Time{}}
-	tick := ctxtime.NewTicker(keyUseInterval)
+	w := keyUseMonitor{node: n, lastActive: map[encryption.KeyID]time.Time{}}
+	tick := timeutil.NewAlignedTicker(keyUseInterval)
 	defer tick.Stop()
 	for {
 		changed := n.MapChanged()
@@ -94,7 +94,7 @@ func (n *Node) watchKeyUse(ctx context.Context) {
 }
 
 // sample checks all replicas of the node.
-func (w *keyWatch) sample(m control.Map, now time.Time) peers.KeyUse {
+func (w *keyUseMonitor) sample(m control.Map, now time.Time) health.KeyUse {
 	w.lastActive[m.ActiveKey] = now
 	if w.node.otherKeys != nil {
 		for _, id := range w.node.otherKeys() {
@@ -102,7 +102,7 @@ func (w *keyWatch) sample(m control.Map, now time.Time) peers.KeyUse {
 		}
 	}
 	maps.DeleteFunc(w.lastActive, func(_ encryption.KeyID, at time.Time) bool { return now.Sub(at) > writingPeriod })
-	use := peers.KeyUse{Map: m.Version, Writing: slices.Sorted(maps.Keys(w.lastActive)), Led: map[ShardID]peers.KeyCounts{}}
+	use := health.KeyUse{Map: m.Version, Writing: slices.Sorted(maps.Keys(w.lastActive)), Led: map[ShardID]health.KeyCounts{}}
 	before := w.replicas
 	w.replicas = map[ShardID]*replicaKeys{}
 	for _, r := range localOf(w.node).replicas.All() {
@@ -126,9 +126,9 @@ func (w *keyWatch) sample(m control.Map, now time.Time) peers.KeyUse {
 
 // count returns the counts of a replica's state. Once all of its secrets have the active key, it has the store erase
 // their earlier values.
-func (w *keyWatch) count(r *replica, known *replicaKeys, active encryption.KeyID) peers.KeyCounts {
+func (w *keyUseMonitor) count(r *replica, known *replicaKeys, active encryption.KeyID) health.KeyCounts {
 	if r.machine == nil || r.Err() != nil { // a damaged state cannot be read
-		return peers.KeyCounts{}
+		return health.KeyCounts{}
 	}
 	view := r.View()
 	defer view.Close()

@@ -6,34 +6,34 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/controller"
 	"quorumta/cluster/group"
-	"quorumta/cluster/lead"
-	"quorumta/internal/system/errmark"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/errutil"
+	"quorumta/internal/rpc"
 )
 
-// ledGroups adapts this node's replicas to lead.Groups.
-type ledGroups struct{ node *Node }
+// leadershipGroups adapts this node's replicas to controller.LeadershipGroups.
+type leadershipGroups struct{ node *Node }
 
-// All implements lead.Groups.
-func (l ledGroups) All() (all []lead.Group) {
+// All implements controller.LeadershipGroups.
+func (l leadershipGroups) All() (all []controller.GroupStatus) {
 	for _, r := range localOf(l.node).replicas.All() {
 		all = append(all, leadershipStatus(r))
 	}
 	return all
 }
 
-// Get implements lead.Groups.
-func (l ledGroups) Get(shard uint16) (lead.Group, error) {
+// Get implements controller.LeadershipGroups.
+func (l leadershipGroups) Get(shard uint16) (controller.GroupStatus, error) {
 	r, err := localOf(l.node).group(shard)
 	if err != nil {
-		return lead.Group{}, err
+		return controller.GroupStatus{}, err
 	}
 	return leadershipStatus(r), nil
 }
 
-// Transfer implements lead.Groups.
-func (l ledGroups) Transfer(ctx context.Context, shard uint16, id string) error {
+// Transfer implements controller.LeadershipGroups.
+func (l leadershipGroups) Transfer(ctx context.Context, shard uint16, id string) error {
 	r, err := localOf(l.node).group(shard)
 	if err != nil {
 		return err
@@ -42,11 +42,11 @@ func (l ledGroups) Transfer(ctx context.Context, shard uint16, id string) error 
 }
 
 // newMover creates the service that transfers shard leadership between nodes.
-func (n *Node) newMover() *lead.Mover {
-	return lead.New(lead.Options{
+func (n *Node) newMover() *controller.Balancer {
+	return controller.NewBalancer(controller.BalancerOptions{
 		Self:      n.o.Name,
 		Peers:     n.peers,
-		Groups:    ledGroups{n},
+		Groups:    leadershipGroups{n},
 		Preferred: func(shard uint16) string { return n.clusterMap.Current().Lead[shard] },
 		Leaving: func(name string) bool {
 			x, ok := n.clusterMap.Current().Member(name)
@@ -60,9 +60,9 @@ func (n *Node) newMover() *lead.Mover {
 }
 
 // leadershipStatus describes a replica for package lead.
-func leadershipStatus(r *replica) lead.Group {
+func leadershipStatus(r *replica) controller.GroupStatus {
 	s := r.Status()
-	return lead.Group{Shard: r.shard, Leads: s.Leads, Commit: s.Commit, Voters: idStrings(s.Voters), Term: s.Term}
+	return controller.GroupStatus{Shard: r.shard, Leads: s.Leads, Commit: s.Commit, Voters: idStrings(s.Voters), Term: s.Term}
 }
 
 // Transfer transfers the shard's leadership to the named node, which must be an up-to-date voter. It can be
@@ -70,12 +70,12 @@ func leadershipStatus(r *replica) lead.Group {
 func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 	leader := n.Leader(shard)
 	if leader == "" {
-		return errmark.With(fmt.Errorf("cannot transfer the leadership of shard %d: the shard has no leader", shard), group.ErrNotLeader)
+		return errutil.Mark(fmt.Errorf("cannot transfer the leadership of shard %d: the shard has no leader", shard), group.ErrNotLeader)
 	}
 	if leader == to {
 		return nil
 	}
-	_, err := lead.TransferRPC.Call(ctx, n.Call, leader, lead.Request{Shard: shard, To: to})
+	_, err := controller.TransferRPC.Call(ctx, n.Call, leader, controller.TransferRequest{Shard: shard, To: to})
 	return err
 }
 

@@ -15,15 +15,15 @@ func (n *Node) OnLeaving(stopServing func(context.Context) error) {
 	n.serves.Store(true)
 }
 
-// leaving runs the OnLeaving function at most once. It is owned by the mapFollower.
-type leaving struct {
+// leaveHook runs the OnLeaving function at most once. It is owned by the mapFollower.
+type leaveHook struct {
 	started bool
 	running sync.WaitGroup
 }
 
 // startIfLeaving starts the OnLeaving function in the background if the cluster map marks this node as
 // leaving.
-func (l *leaving) startIfLeaving(ctx context.Context, k *mapFollower) {
+func (l *leaveHook) startIfLeaving(ctx context.Context, k *mapFollower) {
 	x, ok := k.current.Member(k.o.Name)
 	if l.started || !ok || !x.Leaving || x.RaftID() != k.identity.RaftID() || k.stopServing == nil {
 		return

@@ -6,10 +6,9 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/peers"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/errmark"
+	"quorumta/cluster/health"
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
 )
 
 // ShardID identifies a shard. IDs range from 1 to 4095 and are never reused. ID 0 is the control group, which
@@ -21,13 +20,13 @@ type Machine interface {
 	group.Machine
 	// Empty reports whether the shard holds no data, so that it can be deleted. It is called on the shard's leader
 	// about once a second while the shard is retiring.
-	Empty(view fold.View) bool
+	Empty(view group.View) bool
 	// Checksum returns a checksum of the data that nodes without a replica cache, or 0 if it is unknown. The leader's
 	// status reports carry it, so that these nodes need not poll for changes. It is called often, from any goroutine.
 	Checksum() uint64
 	// CountKeys counts the encrypted data by key. It is called from any goroutine, about once a second while
 	// encryption is on.
-	CountKeys(view fold.View) peers.KeyCounts
+	CountKeys(view group.View) health.KeyCounts
 	// SecretPrefix returns the prefix of the rows that hold secrets. Their old values are erased from disk after
 	// they have been encrypted again. It is called from any goroutine.
 	SecretPrefix() []byte
@@ -45,7 +44,7 @@ var (
 	// ErrDiskFull means that too few of the shard's replicas have the minimum free space.
 	ErrDiskFull = errors.New("the disk is full on too many of the shard's nodes; free some disk space")
 	// ErrShardRetiring means that the shard accepts no new mail and will be deleted. It wraps ErrNotLeader.
-	ErrShardRetiring = errmark.With(errors.New("the shard accepts no new mail because it is being emptied for removal"), group.ErrNotLeader)
+	ErrShardRetiring = errutil.Mark(errors.New("the shard accepts no new mail because it is being emptied for removal"), group.ErrNotLeader)
 )
 
 // remoteErrors lists the errors that still match with errors.Is after a handler on another node has returned
@@ -67,7 +66,7 @@ var remoteErrors = map[string]error{
 
 // AppliedView is a View of a shard's state after one entry of its log.
 type AppliedView interface {
-	fold.View
+	group.View
 	// Applied returns the index and term of that entry.
 	Applied() (index, term uint64)
 }

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"sync"
 
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/peers"
+	"quorumta/cluster/group"
+	"quorumta/cluster/health"
 )
 
 // register is a state machine whose entries are "key=value". It also counts how often each key was written.
@@ -24,7 +24,7 @@ type register struct {
 }
 
 // Empty implements cluster.Machine.
-func (r *register) Empty(view fold.View) bool {
+func (r *register) Empty(view group.View) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, late := view.Get([]byte("key/late"))
@@ -45,7 +45,7 @@ func (r *register) set(f func(r *register)) {
 	f(r)
 }
 
-func (r *register) Apply(view fold.View, batch fold.Batch, entry fold.Entry) []fold.Result {
+func (r *register) Apply(view group.View, batch group.Batch, entry group.Entry) []group.Result {
 	if bytes.Equal(entry.Data, []byte("panic")) {
 		panic("as told")
 	}
@@ -69,7 +69,7 @@ func (r *register) Apply(view fold.View, batch fold.Batch, entry fold.Entry) []f
 	}
 	batch.Set(append([]byte("key/"), key...), value)
 	r.applied++
-	return []fold.Result{fold.Result(times + r.result)}
+	return []group.Result{group.Result(times + r.result)}
 }
 
 func (r *register) Lead(term uint64) {
@@ -91,10 +91,10 @@ func (r *register) Unlead() {
 	r.term = 0
 }
 
-func (*register) Skipped(fold.View, fold.Batch, fold.Entry) []fold.Result { return nil }
+func (*register) Skipped(group.View, group.Batch, group.Entry) []group.Result { return nil }
 
-func (*register) Publish()                            {}
-func (*register) Restored()                           {}
-func (*register) Checksum() uint64                    { return 0 }
-func (*register) CountKeys(fold.View) peers.KeyCounts { return peers.KeyCounts{} }
-func (*register) SecretPrefix() []byte                { return []byte("secret/") }
+func (*register) Publish()                              {}
+func (*register) Restored()                             {}
+func (*register) Checksum() uint64                      { return 0 }
+func (*register) CountKeys(group.View) health.KeyCounts { return health.KeyCounts{} }
+func (*register) SecretPrefix() []byte                  { return []byte("secret/") }

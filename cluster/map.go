@@ -13,13 +13,12 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
-	"quorumta/cluster/peers"
-	"quorumta/cluster/replicas"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/encryption"
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 // Map returns the newest cluster map that this node has seen. The caller must not modify it.
@@ -187,9 +186,9 @@ type mapFollower struct {
 	*Node
 	current   *mapSnapshot // the map that was processed last
 	stored    control.Map  // the map on disk
-	replicas  *replicas.Reconciler
+	replicas  *controller.Reconciler
 	announcer *controller.Announcer
-	leaving   leaving
+	leaving   leaveHook
 	published *mapSnapshot // the map whose addresses were last given to the port
 }
 
@@ -205,7 +204,7 @@ func (n *Node) followMapLoop(ctx context.Context) {
 	defer k.announcer.Wait()
 	defer k.leaving.running.Wait()
 	n.clusterMap.Offer(n.controlMap())
-	tick := ctxtime.NewTicker(followInterval)
+	tick := timeutil.NewAlignedTicker(followInterval)
 	defer tick.Stop()
 	for {
 		c := n.clusterMap.Current()
@@ -333,13 +332,13 @@ const (
 )
 
 // handleReport is called with each member's response to a ping.
-func (n *Node) handleReport(ctx context.Context, name string, r peers.Report) {
+func (n *Node) handleReport(ctx context.Context, name string, r health.Report) {
 	n.syncMap(ctx, name, r)
 	n.checkReport(name, r)
 }
 
 // syncMap exchanges cluster maps with a member that has responded to a ping, if their versions differ.
-func (n *Node) syncMap(ctx context.Context, name string, r peers.Report) {
+func (n *Node) syncMap(ctx context.Context, name string, r health.Report) {
 	switch c := n.clusterMap.Current(); {
 	case r.Map > c.Version:
 		if err := n.fetchMap(ctx, name); err != nil {

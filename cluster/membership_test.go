@@ -14,8 +14,8 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
-	"quorumta/cluster/survey"
-	"quorumta/internal/test/testenv"
+	"quorumta/cluster/health"
+	"quorumta/internal/testenv"
 )
 
 // join adds a node with an empty disk through an existing member, and starts it.
@@ -89,7 +89,7 @@ func (w *world) awaitPlacement(shards, voters int) {
 	w.within(5*time.Minute, fmt.Sprintf("%d shards have %d voters each", shards, voters), func() bool {
 		for _, name := range w.running() {
 			node := w.node(name)
-			status := slices.DeleteFunc(node.Status(), func(s survey.Shard) bool { return s.Retiring })
+			status := slices.DeleteFunc(node.Status(), func(s health.ShardStatus) bool { return s.Retiring })
 			if len(status) != shards {
 				return false
 			}

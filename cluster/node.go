@@ -15,19 +15,14 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster/controller"
-	"quorumta/cluster/digest"
-	"quorumta/cluster/disk"
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
-	"quorumta/cluster/lead"
-	"quorumta/cluster/peers"
-	"quorumta/cluster/replicas"
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/errmark"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
+	"quorumta/internal/rpc"
 )
 
 // Node is one member of the cluster. Its methods are safe for concurrent use unless documented otherwise.
@@ -39,12 +34,12 @@ type Node struct {
 	port        *wire.Port
 	clusterMap  *mapCache
 	addresses   *addressBook
-	peers       *peers.Peers
+	peers       *health.PeerMonitor
 	controller  *controller.Controller
-	digests     *digest.Comparer
-	leaderMover *lead.Mover
-	disk        *disk.Watch
-	health      health
+	digests     *health.Comparer
+	leaderMover *controller.Balancer
+	disk        *health.DiskMonitor
+	health      failureState
 	first       firstStart
 	keyUse      atomic.Pointer[keyUseSample] // written by watchKeyUse
 	// otherKeys is the function from ReportKeys, or nil.
@@ -67,7 +62,7 @@ type Node struct {
 type local struct {
 	*Node
 	store    *store.Store
-	replicas *replicas.Set[*replica]
+	replicas *controller.ReplicaSet[*replica]
 	ready    []group.Options // replicas that were opened before Host
 }
 
@@ -92,8 +87,8 @@ const (
 // newNode creates the parts of a node that need no disk access.
 func newNode(o Options) *Node {
 	n := &Node{o: o, machines: map[ShardID]Machine{}}
-	n.local = &local{Node: n, replicas: replicas.NewSet[*replica]()}
-	n.peers = peers.New(n.ping, n.handleReport)
+	n.local = &local{Node: n, replicas: controller.NewReplicaSet[*replica]()}
+	n.peers = health.NewPeerMonitor(n.ping, n.handleReport)
 	n.leaderMover = n.newMover()
 	var boot [8]byte
 	_, _ = rand.Read(boot[:])
@@ -292,7 +287,7 @@ func (n *Node) Leader(shard ShardID) string {
 	r, open := localOf(n).replicas.Get(shard)
 	if open {
 		if id := r.Leader(); id != "" {
-			return nameOf(id)
+			return nodeNameOf(id)
 		}
 	}
 	leader, at := n.peers.Leader(shard)
@@ -318,16 +313,16 @@ func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 // proposed nothing, if this node is not the active leader in term; ErrUnknownOutcome if the entry may or may
 // not commit; and ErrTooLarge if the entry exceeds MaxEntry. The log takes ownership of data even on failure,
 // so the caller must not modify it.
-func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []byte) ([]fold.Result, error) {
+func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []byte) ([]group.Result, error) {
 	g, err := localOf(n).group(shard)
 	if err != nil {
 		return nil, err
 	}
 	if err := n.failure(); err != nil {
-		return nil, errmark.With(err, group.ErrNotLeader)
+		return nil, errutil.Mark(err, group.ErrNotLeader)
 	}
 	if s, ok := n.clusterMap.Current().Shard(shard); ok && s.Sealed != 0 {
-		return nil, errmark.With(fmt.Errorf("shard %d has been emptied and removed", shard), group.ErrNotLeader)
+		return nil, errutil.Mark(fmt.Errorf("shard %d has been emptied and removed", shard), group.ErrNotLeader)
 	}
 	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {
 		return g.Propose(ctx, term, data) // no local parent span, as for a batch: a new span would be an orphan

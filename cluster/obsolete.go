@@ -10,9 +10,9 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
-	"quorumta/cluster/peers"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 // ErrObsolete is returned by Run when the node learns that its data directory must not be used again, and by
@@ -49,7 +49,7 @@ func (n *Node) obsoleteError(o identity.Obsolescence) error {
 			o.By, name, n.identity.Incarnation(), dir, salvage)
 	case identity.Cloned:
 		text = fmt.Sprintf("%s. The data in %s is obsolete: move it aside, and %s",
-			cloneText(o.By, name), dir, salvage)
+			cloneErrorText(o.By, name), dir, salvage)
 	case identity.SecondCluster:
 		text = fmt.Sprintf("%s bootstrapped a new cluster in the empty directory %s, but %s reported that the original cluster is still running. %s", name, dir, o.By, rejoin)
 	case identity.RolledBack:
@@ -57,7 +57,7 @@ func (n *Node) obsoleteError(o identity.Obsolescence) error {
 	default:
 		text = fmt.Sprintf("a newer version has marked %s as obsolete (%s). %s", dir, o.Cause, rejoin)
 	}
-	return errmark.With(fmt.Errorf("%w: %s", kind, text), ErrObsolete)
+	return errutil.Mark(fmt.Errorf("%w: %s", kind, text), ErrObsolete)
 }
 
 // checkMap compares a map from another node with this node's history, and stops this node if the map shows that
@@ -101,7 +101,7 @@ func (n *Node) isMissingFromHistory(ctx context.Context, m control.Map) bool {
 
 // checkReport stops this node if a member has committed entries that this node, as a group's only voter, would
 // have had to store.
-func (n *Node) checkReport(name string, r peers.Report) {
+func (n *Node) checkReport(name string, r health.Report) {
 	for _, s := range n.Map().Groups() {
 		if slices.Contains(s.Replicas, name+"/"+r.Incarnation) && n.isBeyondOwnLog(s.ID, r.Shards[s.ID].Commit) {
 			n.stopAsObsolete(identity.RolledBack, name)

@@ -18,7 +18,7 @@ import (
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/group/patience"
+	"quorumta/cluster/group"
 	"quorumta/cluster/store/filesystem"
 )
 
@@ -111,9 +111,9 @@ type Options struct {
 	Fatal func(error)
 }
 
-// Disk returns the operating system's file system with a reserve of file descriptors, so that the store can
+// NewDiskFS returns the operating system's file system with a reserve of file descriptors, so that the store can
 // open files even when the process has reached its limit.
-func Disk(log *slog.Logger) vfs.FS { return filesystem.Reserve(vfs.Default, log) }
+func NewDiskFS(log *slog.Logger) vfs.FS { return filesystem.Reserve(vfs.Default, log) }
 
 // Network creates and accepts the connections between nodes.
 type Network interface {
@@ -138,14 +138,14 @@ func (o *Options) applyDefaults() error {
 		o.Log = slog.Default()
 	}
 	if o.FS == nil {
-		o.FS = Disk(o.Log)
+		o.FS = NewDiskFS(o.Log)
 	}
 	if o.Network == nil {
-		o.Network = tcp{}
+		o.Network = tcpNetwork{}
 	}
 	o.Dir = cmp.Or(o.Dir, "data")
 	o.Scrub = cmp.Or(o.Scrub, 24*time.Hour)
-	o.maxHeartbeat = cmp.Or(o.Heartbeat, patience.MaxTimeout)
+	o.maxHeartbeat = cmp.Or(o.Heartbeat, group.MaxTimeout)
 	o.Heartbeat = cmp.Or(o.Heartbeat, time.Second)
 	o.TrailingBytes = cmp.Or(o.TrailingBytes, 1<<30)
 	o.SnapshotBytes = cmp.Or(o.SnapshotBytes, min(max(o.TrailingBytes, 16<<20), 256<<20))

@@ -3,7 +3,7 @@ package cluster
 import (
 	"errors"
 
-	"quorumta/cluster/group/poison"
+	"quorumta/cluster/group"
 )
 
 // Poisoned reports whether a log entry that cannot be applied has stopped a replica on any member, or has ever
@@ -13,7 +13,7 @@ func (n *Node) Poisoned() bool {
 		return true
 	}
 	for _, r := range localOf(n).replicas.All() {
-		var poison *poison.Error
+		var poison *group.EntryPanicError
 		if errors.As(r.Err(), &poison) {
 			return true
 		}

@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 )
 
 const (
 	// methodItemMetadata decrypts an item's hash and label for a full node that lacks the key.
 	methodItemMetadata rpc.Method[control.Item, itemMetadata] = "cluster.item_metadata"
-	// revealInterval separates the attempts to decrypt them, and revealTimeout limits each RPC.
-	revealInterval = 500 * time.Millisecond
-	revealTimeout  = 2 * time.Second
+	// metadataRetryInterval separates the attempts to decrypt them, and metadataTimeout limits each RPC.
+	metadataRetryInterval = 500 * time.Millisecond
+	metadataTimeout       = 2 * time.Second
 )
 
 // itemMetadata is the plaintext of an item's Private field.
@@ -37,7 +37,7 @@ func (n *Node) serveItemMetadata(_ context.Context, x control.Item) (itemMetadat
 func (n *Node) reveal(ctx context.Context, x control.Item) (control.Item, error) {
 	var metadata itemMetadata
 	err := n.fetchItem(x, func(from string) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, revealTimeout)
+		ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 		defer cancel()
 		metadata, err = methodItemMetadata.Call(ctx, n.Call, from, x)
 		return err
@@ -66,7 +66,7 @@ func (n *Node) revealItems(ctx context.Context) {
 		}
 		var retry <-chan time.Time
 		if slices.ContainsFunc(n.Map().Items, control.Item.Unreadable) {
-			retry = time.After(revealInterval)
+			retry = time.After(metadataRetryInterval)
 		}
 		select {
 		case <-changed:

@@ -11,8 +11,8 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/encryption"
+	"quorumta/internal/testenv"
 )
 
 // Witnesses and backups get the encoded map. Full nodes compare the same digests as before encryption.
@@ -45,7 +45,7 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 		var lines []string
 		var active encryption.KeyID
 		for range 2 { // turn encryption on, then rotate the key
-			lines = append(lines, encryption.Generate())
+			lines = append(lines, encryption.GenerateKey())
 			for _, name := range w.names {
 				active = keys[name].use(lines...)
 			}
@@ -57,7 +57,7 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 			}
 		}
 		w.kill("n3")
-		keys["n3"].use(encryption.Generate())
+		keys["n3"].use(encryption.GenerateKey())
 		w.start("n3")
 		expectPrivate("n3", "before", active)
 		expectPrivate("n3", "after", active)
@@ -70,7 +70,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	const label = "digest-of-a-password"
 	keys := newKeyFiles()
-	line := encryption.Generate()
+	line := encryption.GenerateKey()
 	var active encryption.KeyID
 	for name := range keys {
 		active = keys[name].use(line)

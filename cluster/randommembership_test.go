@@ -10,7 +10,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // Under load, a seeded schedule makes members join, leave, lose power and lose their disks. No acknowledged

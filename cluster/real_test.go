@@ -12,14 +12,13 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/test/certs"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // certificates returns a TLS configuration for each name, all issued by one CA.
 func certificates(t *testing.T, names []string) map[string]*tls.Config {
 	t.Helper()
-	ca := certs.NewCA(t)
+	ca := testenv.NewCA(t)
 	configs := map[string]*tls.Config{}
 	for _, name := range names {
 		configs[name] = &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, name).TLS()}, RootCAs: ca.Pool(), ClientCAs: ca.Pool()}

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // randomText returns incompressible text of about the given size.

@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/controller"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
-	"quorumta/cluster/peers"
-	"quorumta/cluster/reconcile"
 )
 
 // maxPromotionLag is how many entries a replica may be behind and still be promoted to voter.
@@ -19,7 +19,7 @@ const maxPromotionLag = 1024
 // reconcile changes the Raft configurations of the groups that this node leads to match the cluster map, until
 // ctx is done.
 func (n *Node) reconcile(ctx context.Context) {
-	reconcile.Run(ctx, reconcile.Options{
+	controller.RunReconfiguration(ctx, controller.ReconfigureOptions{
 		Groups: func() (ids []ShardID) {
 			for _, r := range localOf(n).replicas.All() {
 				ids = append(ids, r.shard)
@@ -34,33 +34,33 @@ func (n *Node) reconcile(ctx context.Context) {
 
 // nextStep returns the next configuration change for a shard. It returns the zero Step if there is nothing to
 // do, or if this node is not the active leader.
-func (n *Node) nextStep(shard ShardID) reconcile.Step {
+func (n *Node) nextStep(shard ShardID) controller.ConfigStep {
 	c := n.clusterMap.Current()
 	r, open := localOf(n).replicas.Get(shard)
 	if !open {
-		return reconcile.Step{}
+		return controller.ConfigStep{}
 	}
 	s, ok := c.Shard(r.shard)
 	if _, leading := r.Term(); !leading || !ok || c.Version == 0 || n.leaderMover.Draining() {
-		return reconcile.Step{}
+		return controller.ConfigStep{}
 	}
 	servers, index, settled := r.Configuration()
 	if !settled {
-		return reconcile.Step{}
+		return controller.ConfigStep{}
 	}
-	var now []reconcile.Server
+	var now []controller.ConfigServer
 	for _, server := range servers {
-		now = append(now, reconcile.Server{ID: string(server.ID), Voter: server.Suffrage == raft.Voter})
+		now = append(now, controller.ConfigServer{ID: string(server.ID), Voter: server.Suffrage == raft.Voter})
 	}
 	commit := r.Status().Commit
 	// told returns the status that the replica's node last reported, and whether that incarnation is alive.
-	reportOf := func(id string) (peers.Replica, bool) {
+	reportOf := func(id string) (health.ReplicaReport, bool) {
 		name := control.NameOf(id)
 		o, alive := n.peers.Get(name)
 		at := o.Report.Shards[r.shard]
 		return at, alive && id == name+"/"+o.Report.Incarnation
 	}
-	return reconcile.Next(now, s.Replicas, reconcile.ObservedState{
+	return controller.NextConfigStep(now, s.Replicas, controller.ReplicaObservation{
 		Self: n.identity.RaftID(),
 		Live: func(id string) bool {
 			at, ok := reportOf(id)
@@ -81,29 +81,29 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 }
 
 // executeStep performs one configuration change or leadership transfer.
-func (n *Node) executeStep(ctx context.Context, shard ShardID, step reconcile.Step) error {
+func (n *Node) executeStep(ctx context.Context, shard ShardID, step controller.ConfigStep) error {
 	r, err := localOf(n).group(shard)
 	if err != nil {
 		return err
 	}
 	id := raft.ServerID(step.ID)
 	switch step.Action {
-	case reconcile.AddNonvoter:
+	case controller.StepAddNonvoter:
 		return r.AddNonvoter(ctx, id)
-	case reconcile.AddVoter:
+	case controller.StepAddVoter:
 		return r.AddVoter(ctx, id)
-	case reconcile.Remove:
+	case controller.StepRemove:
 		return r.RemoveServer(ctx, id)
-	case reconcile.Transfer:
-		return n.leaderMover.Move(ctx, r.shard, nameOf(id))
+	case controller.StepTransfer:
+		return n.leaderMover.Move(ctx, r.shard, nodeNameOf(id))
 	}
 	return fmt.Errorf("internal error: cannot add or remove a replica: unknown action %d", step.Action)
 }
 
 // replicaReport returns the status of a replica that this node reports to the other members.
-func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
+func (n *local) replicaReport(r *replica, c *mapSnapshot) health.ReplicaReport {
 	s := r.Status()
-	at := peers.Replica{
+	at := health.ReplicaReport{
 		Term:    s.Term,
 		Commit:  s.Commit,
 		Applied: s.Applied,
@@ -127,7 +127,7 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 		return at
 	}
 	servers, _, settled := r.Configuration()
-	at.Office = &peers.LeaderStatus{Settled: settled, OneZone: n.OneZone(r.shard)}
+	at.Office = &health.LeaderStatus{Settled: settled, OneZone: n.OneZone(r.shard)}
 	for _, server := range servers {
 		if server.Suffrage == raft.Voter {
 			at.Office.Voters = append(at.Office.Voters, string(server.ID))
@@ -149,7 +149,7 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 
 // allSealed reports whether every other current or planned replica of the shard has reported that it is
 // sealed.
-func (n *Node) allSealed(o *peers.LeaderStatus, s control.Shard) bool {
+func (n *Node) allSealed(o *health.LeaderStatus, s control.Shard) bool {
 	for _, id := range slices.Concat(o.Voters, o.Others, s.Replicas) {
 		name := control.NameOf(id)
 		report, alive := n.peers.Get(name)

@@ -7,19 +7,19 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/controller"
 	"quorumta/cluster/group"
-	"quorumta/cluster/replicas"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 )
 
 const (
-	methodReleased rpc.Method[replicas.Request, bool] = "cluster.released"
-	releaseTimeout                                    = time.Second
+	methodReleased rpc.Method[controller.ReleaseRequest, bool] = "cluster.released"
+	releaseTimeout                                             = time.Second
 )
 
 // isReleased queries the shard's leader and reports whether this node's replica has been removed from the
 // shard's Raft configuration.
-func (n *Node) isReleased(ctx context.Context, r replicas.Request) bool {
+func (n *Node) isReleased(ctx context.Context, r controller.ReleaseRequest) bool {
 	leader, _ := n.peers.Leader(r.Shard)
 	if leader == "" {
 		return false
@@ -31,7 +31,7 @@ func (n *Node) isReleased(ctx context.Context, r replicas.Request) bool {
 }
 
 // serveReleased is the leader's side of isReleased.
-func (n *Node) serveReleased(_ context.Context, r replicas.Request) (bool, error) {
+func (n *Node) serveReleased(_ context.Context, r controller.ReleaseRequest) (bool, error) {
 	if !r.CanConfirm(n.clusterMap.Current().Map) {
 		return false, nil
 	}

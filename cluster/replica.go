@@ -9,15 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/digest"
+	"quorumta/cluster/controller"
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/group/poison"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
-	"quorumta/cluster/replicas"
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 // replica is this node's open replica of a shard.
@@ -28,15 +26,15 @@ type replica struct {
 	sealed  uint64  // the version of the cluster map that sealed the shard, or 0
 }
 
-var _ replicas.Replica = (*replica)(nil)
+var _ controller.Replica = (*replica)(nil)
 
-// Shard implements replicas.Runner and replicas.Replica.
+// Shard implements controller.ReplicaRunner and controller.Replica.
 func (r *replica) Shard() uint16 { return r.shard }
 
-// Sealed implements replicas.Replica.
+// Sealed implements controller.Replica.
 func (r *replica) Sealed() uint64 { return r.sealed }
 
-// Stopped implements replicas.Replica.
+// Stopped implements controller.Replica.
 func (r *replica) Stopped() (poison uint64, reason error) { return r.Status().Poison, r.Err() }
 
 // openGroup opens a replica that the cluster map assigns to this node.
@@ -97,7 +95,7 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 	}
 	switch n.identity.Stage(spec.Shard) {
 	case identity.Diverged:
-		g.Stop(asDiverged(digest.ErrDiverged))
+		g.Stop(asDiverged(health.ErrDiverged))
 	case identity.Damaged:
 		g.Stop(store.ErrDamaged)
 	}
@@ -105,14 +103,14 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 	return nil
 }
 
-// asDiverged returns an error with the text of why that matches fold.ErrDiverged.
-func asDiverged(reason error) error { return errmark.With(reason, fold.ErrDiverged) }
+// asDiverged returns an error with the text of why that matches group.ErrDiverged.
+func asDiverged(reason error) error { return errutil.Mark(reason, group.ErrDiverged) }
 
 // recordDisqualified durably records that a replica must not start again. One that has diverged keeps its data
 // for the operator, and one that was only rolled back is rebuilt.
 func (n *Node) recordDisqualified(shard ShardID, reason error) {
 	stage := identity.Damaged
-	if errors.Is(reason, fold.ErrDiverged) {
+	if errors.Is(reason, group.ErrDiverged) {
 		stage = identity.Diverged
 	}
 	if err := n.identity.Set(stage, shard); err != nil {
@@ -120,27 +118,27 @@ func (n *Node) recordDisqualified(shard ShardID, reason error) {
 	}
 }
 
-// localReplicas adapts this node to replicas.Node.
+// localReplicas adapts this node to controller.ReplicaHost.
 type localReplicas struct{ node *Node }
 
-// Replicas implements replicas.Node.
-func (l localReplicas) Replicas() (all []replicas.Replica) {
+// Replicas implements controller.ReplicaHost.
+func (l localReplicas) Replicas() (all []controller.Replica) {
 	for _, r := range localOf(l.node).replicas.All() {
 		all = append(all, r)
 	}
 	return all
 }
 
-// Open implements replicas.Node.
+// Open implements controller.ReplicaHost.
 func (l localReplicas) Open(s control.Shard) error { return localOf(l.node).openGroup(s) }
 
-// Close implements replicas.Node. It closes this node's replica of the shard, and reports whether it was open.
+// Close implements controller.ReplicaHost. It closes this node's replica of the shard, and reports whether it was open.
 func (l localReplicas) Close(shard uint16) bool {
 	_, open := localOf(l.node).replicas.Remove(shard)
 	return open
 }
 
-// Drop implements replicas.Node.
+// Drop implements controller.ReplicaHost.
 func (l localReplicas) Drop(shard uint16) error {
 	if machine := l.node.machines[shard]; machine != nil {
 		machine.Close()
@@ -150,8 +148,8 @@ func (l localReplicas) Drop(shard uint16) error {
 }
 
 // newReplicaManager creates the manager that opens, closes and deletes replicas while the node runs.
-func (n *Node) newReplicaManager() *replicas.Reconciler {
-	return replicas.NewReconciler(replicas.Options{
+func (n *Node) newReplicaManager() *controller.Reconciler {
+	return controller.NewReconciler(controller.ReconcilerOptions{
 		Self: n.identity.RaftID(), Identity: n.identity, Node: localReplicas{n}, Released: n.isReleased, Log: n.o.Log,
 		SetAside: func(shard uint16, now time.Time) (string, error) { return localOf(n).store.SetAside(shard, now) },
 	})
@@ -186,7 +184,7 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Low:           n.lowOnDisk,
 		Rests:         func() bool { return n.pausedForSpace(shard) },
 		Skip:          func(index uint64) bool { return n.clusterMap.Current().Skipped(shard, index) },
-		Poison:        poison.Saver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
+		Poison:        group.Saver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
 		Log:           n.o.Log,
 		Meter:         n.o.Meter,
 		Tracer:        n.o.Tracer,

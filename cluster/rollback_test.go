@@ -14,8 +14,8 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
-	"quorumta/cluster/survey"
 )
 
 // gauges collects the metrics of each node's newest process.
@@ -109,7 +109,7 @@ func TestForkedNodeStaysStopped(t *testing.T) {
 		for start := range 2 {
 			w.start("n3")
 			w.within(5*time.Second, fmt.Sprintf("n3's shards have stopped after start %d", start+1), func() bool {
-				return !slices.ContainsFunc(w.node("n3").Status(), func(s survey.Shard) bool { return !strings.Contains(s.Stopped, "quorumta cluster join") })
+				return !slices.ContainsFunc(w.node("n3").Status(), func(s health.ShardStatus) bool { return !strings.Contains(s.Stopped, "quorumta cluster join") })
 			})
 			time.Sleep(time.Minute)
 			if n := g.sum(w.t, "n3", "quorumta_raft_diverged"); n < shards {

@@ -6,7 +6,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/cluster/survey"
+	"quorumta/cluster/health"
 )
 
 // sharedSettings returns this node's values of the settings that must be the same on all members, by
@@ -26,7 +26,7 @@ func (n *Node) sharedSettings() map[string]string {
 }
 
 // Differences returns the settings that must be the same on all members but differ.
-func (n *Node) Differences() []survey.Difference { return survey.Differences(n.Nodes()) }
+func (n *Node) Differences() []health.SettingDifference { return health.SettingDifferences(n.Nodes()) }
 
 // publishDifferences exports Differences as a metric until stop is called.
 func (n *Node) publishDifferences() (stop func() error, err error) {

@@ -15,9 +15,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
-	"quorumta/cluster/digest"
 	"quorumta/cluster/group"
-	"quorumta/internal/test/sim"
+	"quorumta/cluster/health"
+	"quorumta/test/sim"
 )
 
 // newest is the newest format version.
@@ -287,11 +287,11 @@ func (w *world) equal(shard cluster.ShardID, on ...string) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		d := digests[slices.IndexFunc(digests, func(d digest.Shard) bool { return d.ID == shard })]
+		d := digests[slices.IndexFunc(digests, func(d health.ShardDigest) bool { return d.ID == shard })]
 		if d.Differs() {
 			w.t.Fatalf("shard %d differs: %+v", shard, d.Replicas)
 		}
-		return !slices.ContainsFunc(d.Replicas, func(r digest.Replica) bool {
+		return !slices.ContainsFunc(d.Replicas, func(r health.ReplicaDigest) bool {
 			return slices.Contains(on, r.Node) && r.Error != ""
 		})
 	})

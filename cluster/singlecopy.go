@@ -6,12 +6,12 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/survey"
+	"quorumta/cluster/health"
 )
 
 // countSingleCopyShards returns how many shards store their mail on only one node, or 0 in a cluster of one node. It
 // goes by the actual voters, because a replica that the map merely plans protects nothing.
-func countSingleCopyShards(m control.Map, shards []survey.Shard) int {
+func countSingleCopyShards(m control.Map, shards []health.ShardStatus) int {
 	staying := 0
 	for _, member := range m.Members {
 		if !member.Leaving {

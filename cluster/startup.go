@@ -11,7 +11,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 // A member can be in two situations in which it has a quorum, but must not accept mail yet. If it needs no other
@@ -19,9 +19,9 @@ import (
 // address, the other members must learn that before the next one moves (PROTOCOL 64).
 
 const (
-	// listenPeriod is how long a node that needs no other vote waits at startup. If its cluster has other
+	// startupListenPeriod is how long a node that needs no other vote waits at startup. If its cluster has other
 	// members, they call it twice within this time.
-	listenPeriod = 1100 * time.Millisecond
+	startupListenPeriod = 1100 * time.Millisecond
 	// callerTimeout is how long after its last call an unrecognized caller still delays the startup.
 	callerTimeout = 3 * time.Second
 	// moveTimeout limits how long a node with a new address waits for the other members.
@@ -87,7 +87,7 @@ func (n *Node) startupObstacle(waited time.Duration, moved bool) error {
 		if err := n.checkCallers(); err != nil {
 			return err
 		}
-		if waited < listenPeriod {
+		if waited < startupListenPeriod {
 			return ErrStarting
 		}
 	}
@@ -142,7 +142,7 @@ func (n *Node) checkCallers() error {
 	if !last.isRecent() {
 		return nil
 	}
-	return errmark.With(fmt.Errorf("an unknown node (%s) is calling %s as a member of its cluster, so this node may be starting a second cluster. "+
+	return errutil.Mark(fmt.Errorf("an unknown node (%s) is calling %s as a member of its cluster, so this node may be starting a second cluster. "+
 		"If that cluster is in use, stop this node, move its data directory aside, join with a token from quorumta cluster token, "+
 		"and run quorumta queue import on the old directory. Otherwise, stop the other node", last.address, n.o.Name), ErrStarting)
 }
@@ -170,7 +170,7 @@ func (n *Node) queryUnknownSeeds(ctx context.Context) {
 		n.o.Log.Warn("cannot query the nodes in cluster.members", "err", err)
 		return
 	}
-	query, cancel := context.WithTimeout(ctx, listenPeriod)
+	query, cancel := context.WithTimeout(ctx, startupListenPeriod)
 	defer cancel()
 	var calls sync.WaitGroup
 	calls.Go(func() { _ = port.Run(query) }) // only closes the connections

@@ -10,13 +10,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/store"
-	"quorumta/cluster/survey"
 )
 
 // Nodes returns the status of every member as this node knows it, sorted by name.
-func (n *Node) Nodes() (nodes []survey.Node) {
+func (n *Node) Nodes() (nodes []health.NodeStatus) {
 	for _, x := range n.members() {
 		o, alive := n.peers.Get(x.Name)
 		if x.Name == n.o.Name {
@@ -28,7 +28,7 @@ func (n *Node) Nodes() (nodes []survey.Node) {
 		} else if x.Incarnation != "" && o.Report.Incarnation != x.Incarnation {
 			alive = false // the process that responds has not been admitted
 		}
-		nodes = append(nodes, survey.OfNode(x, o.Report, alive))
+		nodes = append(nodes, health.NewNodeStatus(x, o.Report, alive))
 	}
 	return nodes
 }
@@ -45,7 +45,7 @@ func (n *Node) LivePeers() []string {
 }
 
 // Reachable counts the members that have responded within the last second, including this node, and all
-// members. It notices a partition sooner than survey.Node.Alive.
+// members. It notices a partition sooner than health.NodeStatus.Alive.
 func (n *Node) Reachable() (reachable, members int) {
 	for _, member := range n.Nodes() {
 		members++
@@ -91,8 +91,8 @@ func (n *Node) members() []control.Member {
 
 // Status returns the state of every shard as this node knows it, in ascending order. For a shard without a
 // local replica, it uses the leader's last report.
-func (n *Node) Status() []survey.Shard {
-	var shards []survey.Shard
+func (n *Node) Status() []health.ShardStatus {
+	var shards []health.ShardStatus
 	for _, id := range n.Shards() {
 		shards = append(shards, n.shardStatus(id))
 	}
@@ -100,13 +100,13 @@ func (n *Node) Status() []survey.Shard {
 }
 
 // ControlStatus returns the state of the control group, as shard 0.
-func (n *Node) ControlStatus() survey.Shard { return n.shardStatus(0) }
+func (n *Node) ControlStatus() health.ShardStatus { return n.shardStatus(0) }
 
 // shardStatus returns the state of one shard, from the local replica if there is one and otherwise from the
 // leader's last report.
-func (n *Node) shardStatus(shard ShardID) survey.Shard {
+func (n *Node) shardStatus(shard ShardID) health.ShardStatus {
 	_, at := n.peers.Leader(shard)
-	seen := survey.Reported(n.Leader(shard), at)
+	seen := health.ObservationFromReport(n.Leader(shard), at)
 	if n.identity.Stage(shard) == identity.Damaged {
 		seen.Stopped = cmp.Or(localOf(n).store.Damaged(shard), store.ErrDamaged).Error()
 	}
@@ -132,7 +132,7 @@ func (n *Node) shardStatus(shard ShardID) survey.Shard {
 	}
 	seen.OneZone = errors.Is(n.checkSecondZone(shard), ErrOneZone)
 	s, _ := n.clusterMap.Current().Shard(shard)
-	return survey.OfShard(shard, s, seen)
+	return health.NewShardStatus(shard, s, seen)
 }
 
 // idStrings converts Raft IDs to strings.

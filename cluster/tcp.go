@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tcp is the real network. Connections use CUBIC congestion control (RFC 9438) if the system allows it. BBR,
+// tcpNetwork is the real network. Connections use CUBIC congestion control (RFC 9438) if the system allows it. BBR,
 // the default on some machines, paces with a timer whose delay exceeds the latency to the next rack.
 //
 // CUBIC treats every lost packet as congestion, and on links with constant loss it reaches only a quarter of
 // 10 Mbit/s. A connection that detects such loss therefore switches to BBR.
-type tcp struct{}
+type tcpNetwork struct{}
 
 const (
 	defaultCongestion = "cubic"
@@ -32,17 +32,17 @@ const (
 )
 
 // Listen implements Network.
-func (tcp) Listen(address string) (net.Listener, error) {
+func (tcpNetwork) Listen(address string) (net.Listener, error) {
 	c := net.ListenConfig{Control: useCubic}
 	l, err := c.Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	return listener{l}, nil
+	return lossAwareListener{l}, nil
 }
 
 // Dial implements Network.
-func (tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (tcpNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	d := net.Dialer{Control: useCubic}
 	return monitorLoss(d.DialContext(ctx, "tcp", address))
 }
@@ -55,11 +55,11 @@ func useCubic(_, _ string, c syscall.RawConn) error {
 	})
 }
 
-// listener monitors its accepted connections for packet loss.
-type listener struct{ net.Listener }
+// lossAwareListener monitors its accepted connections for packet loss.
+type lossAwareListener struct{ net.Listener }
 
 // Accept implements net.Listener.
-func (l listener) Accept() (net.Conn, error) { return monitorLoss(l.Listener.Accept()) }
+func (l lossAwareListener) Accept() (net.Conn, error) { return monitorLoss(l.Listener.Accept()) }
 
 // lossAwareConn is a TCP connection that switches to BBR when it detects packet loss.
 type lossAwareConn struct {

@@ -11,12 +11,12 @@ import (
 
 // Both ends of a connection between nodes use CUBIC if it is allowed, whatever the system's default is.
 func TestNodesUseCUBIC(t *testing.T) {
-	l, err := tcp{}.Listen("127.0.0.1:0")
+	l, err := tcpNetwork{}.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
-	dialed, err := tcp{}.Dial(t.Context(), l.Addr().String())
+	dialed, err := tcpNetwork{}.Dial(t.Context(), l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

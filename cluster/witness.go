@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/controller"
-	"quorumta/cluster/internal/bootstrap"
 	"quorumta/cluster/wire"
 )
 
@@ -30,7 +29,7 @@ var ErrRestricted = errors.New("with encryption on, a witness has no access to m
 // secrets, and checkOrder limits methodCommand.
 var witnessMethods = []string{
 	// Membership and Raft.
-	string(methodPing), string(bootstrap.Method), wire.IntroduceMethod, string(methodMap), string(methodCommand),
+	string(methodPing), string(methodBootstrap), wire.IntroduceMethod, string(methodMap), string(methodCommand),
 	string(methodReleased), string(methodAssessLeader), string(methodPromises), "cluster.replica",
 	// Comparing clocks.
 	"queue.clock",
@@ -56,7 +55,7 @@ func (n *Node) checkCall(member, method string) error {
 // checkOrder returns ErrRestricted if the named member may not send the command. A restricted witness may only
 // update its own entry in the cluster map.
 func (n *Node) checkOrder(member string, o controller.Command) error {
-	own := (o.Act == controller.Announce || o.Act == controller.Join) && o.Member.Name == member
+	own := (o.Act == controller.ActionAnnounce || o.Act == controller.ActionJoin) && o.Member.Name == member
 	if n.clusterMap.Current().Restricted(member) && !own {
 		return fmt.Errorf("%s: %w", member, ErrRestricted)
 	}
@@ -79,7 +78,7 @@ func (n *Node) isWitness(shard ShardID, name string) bool {
 
 // appliedBy returns the applied index that another replica of the shard last reported.
 func (n *Node) appliedBy(id raft.ServerID, shard ShardID) (index uint64, known bool) {
-	name := nameOf(id)
+	name := nodeNameOf(id)
 	o, _ := n.peers.Get(name)
 	at, has := o.Report.Shards[shard]
 	if !has || string(id) != name+"/"+o.Report.Incarnation {

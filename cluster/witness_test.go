@@ -10,8 +10,8 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/cluster/survey"
-	"quorumta/internal/test/testenv"
+	"quorumta/cluster/health"
+	"quorumta/internal/testenv"
 )
 
 // withWitness runs f with two full nodes and a witness.
@@ -69,7 +69,7 @@ func TestWitnessNeverServesItsEmptyState(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		missing := func() bool {
-			return slices.ContainsFunc(w.node(first).Nodes(), func(x survey.Node) bool { return x.Name == "w" && slices.Contains(x.Lacking, other) })
+			return slices.ContainsFunc(w.node(first).Nodes(), func(x health.NodeStatus) bool { return x.Name == "w" && slices.Contains(x.Lacking, other) })
 		}
 		if !missing() {
 			w.t.Errorf("the witness does not list %s as lacking entries: Nodes() = %+v", other, w.node(first).Nodes())

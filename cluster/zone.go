@@ -10,9 +10,9 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
-	"quorumta/cluster/survey"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/errmark"
+	"quorumta/cluster/health"
+	"quorumta/internal/errutil"
+	"quorumta/internal/timeutil"
 )
 
 // zonedVersion is the first format version that supports the messages that reduce traffic between zones.
@@ -32,7 +32,7 @@ func (n *Node) otherZone(member string) string {
 
 // ErrOneZone means that new mail must be stored in two zones, but no replica in another zone is keeping up
 // with the leader. It wraps ErrNotLeader.
-var ErrOneZone = errmark.With(errors.New("new mail must be stored in two zones, but no replica in another zone is up to date"), group.ErrNotLeader)
+var ErrOneZone = errutil.Mark(errors.New("new mail must be stored in two zones, but no replica in another zone is up to date"), group.ErrNotLeader)
 
 // AcrossZones reports whether new mail is acknowledged only after replicas in two zones have stored it.
 func (n *Node) AcrossZones() bool { return n.o.AcrossZones }
@@ -83,10 +83,10 @@ func (n *Node) inOtherZone(shard ShardID) func(raft.ServerID) bool {
 }
 
 // Zones returns the members' zones, and the effect that losing each one would have now.
-func (n *Node) Zones() []survey.Zone {
+func (n *Node) Zones() []health.ZoneStatus {
 	c := n.clusterMap.Current()
 	alive := func(name string) bool { return name == n.o.Name || n.isResponsive(name) }
-	return survey.Zones(c.Members, alive, c.Shards, n.o.AcrossZones)
+	return health.ZoneStatuses(c.Members, alive, c.Shards, n.o.AcrossZones)
 }
 
 // checkSecondZone returns ErrOneZone if the shard cannot accept new mail for lack of a second zone.
@@ -121,7 +121,7 @@ func (n *Node) watchZones(ctx context.Context) {
 		n.o.Log.Warn("failed to register a metric", "err", err)
 	}
 	oneZone := map[ShardID]bool{}
-	tick := ctxtime.NewTicker(followInterval)
+	tick := timeutil.NewAlignedTicker(followInterval)
 	defer tick.Stop()
 	for {
 		count := 0

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/test/sim"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/test/sim"
 )
 
 // inZones is like inWorld, with one node per element of zones.

@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue/edit"
+	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 const (
@@ -26,7 +25,7 @@ const (
 // ErrNotLeader means that this node does not lead the message's shard or may not deliver at the moment.
 var ErrNotLeader = errors.New("another node is the shard's leader")
 
-// bounceError is a edit.ErrRefused that says why a message cannot be bounced.
+// bounceError is a queue.ErrRefused that says why a message cannot be bounced.
 type bounceError struct {
 	id     mail.MessageID
 	reason string
@@ -37,14 +36,14 @@ func (e *bounceError) Error() string {
 	return fmt.Sprintf("cannot bounce message %s: %s", e.id, e.reason)
 }
 
-// Unwrap returns edit.ErrRefused.
-func (e *bounceError) Unwrap() error { return edit.ErrRefused }
+// Unwrap returns queue.ErrRefused.
+func (e *bounceError) Unwrap() error { return queue.ErrRefused }
 
 // Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt
 // starts, then completes it and queues the required DSNs. If only is not empty, all this applies to those recipients.
 //
-// It returns ErrNotLeader, office.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
-// returns edit.ErrRefused if an encryption key is missing, or the message has no sender, needs too many DSNs or
+// It returns ErrNotLeader, leader.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
+// returns queue.ErrRefused if an encryption key is missing, or the message has no sender, needs too many DSNs or
 // stays in flight for too long; in the last two cases the message remains held.
 func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, only []uint32, by, cause string) error {
 	q, m := d.findMessage(id)
@@ -52,7 +51,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, only []uint32
 	case q == nil:
 		return ErrNotLeader
 	case m == nil:
-		return fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
+		return fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 	case m.Accepted.Envelope.From.IsNull():
 		return &bounceError{id, "it has no sender to bounce to; use quorumta queue remove instead"}
 	case q.LacksKey(&m.Accepted):
@@ -90,7 +89,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, only []uint32
 
 // awaitNoneInFlight waits up to bounceWait until the given recipients, or all if there are none, are held and not in
 // flight.
-func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *office.Leader, id mail.MessageID, only []uint32) (*state.Message, error) {
+func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *leader.Leader, id mail.MessageID, only []uint32) (*state.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, bounceWait)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -98,11 +97,11 @@ func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *office.Leader, id 
 	for {
 		m, ok := q.Message(id)
 		if !ok || len(m.QueuedAmong(only)) == 0 {
-			return nil, fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
+			return nil, fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 		}
 		maySend := func(n uint32) bool {
 			phase := m.Recipients[n].Phase
-			return phase == roster.InFlight || (phase == roster.Pending && !m.Held)
+			return phase == state.InFlight || (phase == state.Pending && !m.Held)
 		}
 		if !slices.ContainsFunc(m.QueuedAmong(only), maySend) {
 			return m, nil

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/queue/edit"
-	"quorumta/queue/office"
+	"quorumta/queue"
+	"quorumta/queue/leader"
 )
 
 // A message cannot be bounced while a delivery is in progress. Afterward the bounce covers only the
@@ -29,7 +29,7 @@ func TestBounceIsRefusedDuringDelivery(t *testing.T) {
 		down.reply = always("RCPT", "450 4.2.0 not now")
 		id := h.submit(nil, "1@slow.example", "2@away.example")
 		time.Sleep(10 * time.Second) // virtual time; one recipient is in progress and the other deferred
-		if err := h.delivery.Bounce(t.Context(), id, nil, "op", "stuck"); !errors.Is(err, edit.ErrRefused) || !strings.Contains(err.Error(), "delivery in progress") {
+		if err := h.delivery.Bounce(t.Context(), id, nil, "op", "stuck"); !errors.Is(err, queue.ErrRefused) || !strings.Contains(err.Error(), "delivery in progress") {
 			t.Fatalf("Bounce() during delivery: error = %v, want ErrRefused", err)
 		}
 		hangs.Store(false)
@@ -45,7 +45,7 @@ func TestBounceIsRefusedDuringDelivery(t *testing.T) {
 			t.Errorf("history = %q, want it to end with held, delivered and bounced", story)
 		}
 		h.waitEmpty()
-		if err := h.delivery.Bounce(t.Context(), id, nil, "op", ""); !errors.Is(err, office.ErrNotFound) {
+		if err := h.delivery.Bounce(t.Context(), id, nil, "op", ""); !errors.Is(err, leader.ErrNotFound) {
 			t.Errorf("Bounce() of a completed message: error = %v, want ErrNotFound", err)
 		}
 	})

@@ -9,17 +9,15 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/meters"
+	"quorumta/delivery/breaker"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/worker"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
-	"quorumta/queue/office"
+	"quorumta/policy/providers"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // breakerPollInterval is how often the record of a next hop is polled while it holds failures.
@@ -65,7 +63,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 		if q != nil && r.Tries > 1 && q.Now().Sub(r.LastFailed).Abs() < 2*breakerPollInterval {
 			return breaker.Busy, r.Reply // the record of another upstream may have just retried it
 		}
-		if q != nil && r.Phase == roster.Pending && r.Due.After(q.Now()) {
+		if q != nil && r.Phase == state.Pending && r.Due.After(q.Now()) {
 			return breaker.Deferred, r.Reply
 		}
 		return breaker.Busy, r.Reply
@@ -135,8 +133,8 @@ func (d *Deliverer) retryNow(ctx context.Context, byMessage map[mail.MessageID][
 }
 
 // adoptRefused adds the shard's deferred mail to the records of its next hops.
-func (d *Deliverer) adoptRefused(ctx context.Context, q *office.Leader) {
-	defer func() { _ = panics.Report(d.o.Log, "routing of mail that a next hop had refused", recover()) }()
+func (d *Deliverer) adoptRefused(ctx context.Context, q *leader.Leader) {
+	defer func() { _ = goroutine.ReportPanic(d.o.Log, "routing of mail that a next hop had refused", recover()) }()
 	public := map[string]bool{}
 	forEachDeferred(ctx, q, func(m *state.Message) { d.adoptMessage(ctx, q, m, public, false) })
 }
@@ -154,11 +152,11 @@ func (d *Deliverer) adoptDelegated(deferred *state.Message) {
 
 // adoptMessage adds the recipients of m that a configured next hop has deferred to its record. public collects the
 // hosts that turn out not to be configured, whose mail need not be routed. helped is set if a helper has just tried m.
-func (d *Deliverer) adoptMessage(ctx context.Context, q *office.Leader, m *state.Message, public map[string]bool, helped bool) {
+func (d *Deliverer) adoptMessage(ctx context.Context, q *leader.Leader, m *state.Message, public map[string]bool, helped bool) {
 	var deferred []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		if r.Phase == roster.Pending && site.StageOf(r.Error) != providers.AtSession && !public[r.Host] {
+		if r.Phase == state.Pending && site.StageOf(r.Error) != providers.AtSession && !public[r.Host] {
 			deferred = append(deferred, uint32(i))
 		}
 	}
@@ -193,10 +191,10 @@ func (d *Deliverer) adoptMessage(ctx context.Context, q *office.Leader, m *state
 }
 
 // refusingSites returns the configured next hops that refuse this node, for the metrics.
-func (d *Deliverer) refusingSites() (list []meters.Refusing) {
+func (d *Deliverer) refusingSites() (list []worker.RefusingSite) {
 	for _, s := range d.sites.All() {
 		if r, ok := s.Refusal(); ok && !d.Stale(s) {
-			list = append(list, meters.Refusing{Site: s.Key(), Reply: breaker.Quote(r.Reply), Since: d.o.Now().Sub(r.Since)})
+			list = append(list, worker.RefusingSite{Site: s.Key(), Reply: breaker.Quote(r.Reply), Since: d.o.Now().Sub(r.Since)})
 		}
 	}
 	return list

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 )
 
 // A restarted node tells a lost directory from a stale list by the recipients in its history.
@@ -64,7 +64,7 @@ func TestWaitingMailCountsForTheFailureRate(t *testing.T) {
 			var failures atomic.Int32
 			h.rules(func(r *Rules) {
 				r.Known = providers.Default()
-				r.Tried = func(_ context.Context, _ *policy.Facts, failed bool) {
+				r.Tried = func(_ context.Context, _ *policy.Input, failed bool) {
 					if failed {
 						failures.Add(1)
 					}

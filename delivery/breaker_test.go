@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/intake"
 )
 

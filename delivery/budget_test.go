@@ -11,15 +11,15 @@ import (
 
 	"quorumta/delivery/failures"
 	"quorumta/delivery/retry"
-	faults "quorumta/internal/test/outage"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue"
 	"quorumta/queue/intake"
 	"quorumta/queue/query"
+	"quorumta/smtp/smtptest"
 )
 
 // withFailingHop runs f with three nodes whose smarthost has accepted some mail, and has just begun to fail.
-func withFailingHop(t *testing.T, failure faults.Failure, f func(*testing.T, *incident)) {
+func withFailingHop(t *testing.T, failure smtptest.Failure, f func(*testing.T, *incident)) {
 	testenv.SkipIfShort(t, "runs several clusters")
 	t.Run(fmt.Sprint(failure.Step, " ", failure.Reply), func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -38,8 +38,8 @@ func withFailingHop(t *testing.T, failure faults.Failure, f func(*testing.T, *in
 }
 
 func TestOutageBudgetDoesNotDependOnTheQueue(t *testing.T) {
-	for step, reply := range map[faults.Step]string{faults.MailFrom: "451 No", faults.RcptTo: relayDenied, faults.Dot: "554 No"} {
-		withFailingHop(t, faults.Failure{Scope: faults.Everything, Step: step, Reply: reply}, func(t *testing.T, x *incident) {
+	for step, reply := range map[smtptest.SessionStep]string{smtptest.StepMail: "451 No", smtptest.StepRcpt: relayDenied, smtptest.StepFinalDot: "554 No"} {
+		withFailingHop(t, smtptest.Failure{Scope: smtptest.WholeHop, Step: step, Reply: reply}, func(t *testing.T, x *incident) {
 			for i := range 40 {
 				x.traffic.Senders = append(x.traffic.Senders, fmt.Sprintf("app%d@corp.example", i))
 				x.traffic.Domains = append(x.traffic.Domains, fmt.Sprintf("other%d.example", i))
@@ -93,7 +93,7 @@ func TestDeliveryByAnotherNodeEndsTheWait(t *testing.T) {
 
 func TestIsolatedDeferralsOnAQuietHopAreTriedOncePerNode(t *testing.T) {
 	for _, reply := range []string{"451 No", "450 4.1.2 Recipient address rejected: Domain not found"} {
-		failure := faults.Failure{Scope: faults.OneDomain, Subject: "typo.example", Step: faults.RcptTo, Reply: reply}
+		failure := smtptest.Failure{Scope: smtptest.OneDomain, Subject: "typo.example", Step: smtptest.StepRcpt, Reply: reply}
 		withFailingHop(t, failure, func(t *testing.T, x *incident) {
 			x.node.rules(func(r *Rules) { r.Retry = every(t, 2*time.Minute, time.Hour) })
 			for i := range 3 {
@@ -108,7 +108,7 @@ func TestIsolatedDeferralsOnAQuietHopAreTriedOncePerNode(t *testing.T) {
 }
 
 func TestFourVerdictsOnTheContentAreNoOutage(t *testing.T) {
-	failure := faults.Failure{Scope: faults.OneDomain, Subject: "bank.example", Step: faults.Dot, Reply: "554 5.7.1 Spam"}
+	failure := smtptest.Failure{Scope: smtptest.OneDomain, Subject: "bank.example", Step: smtptest.StepFinalDot, Reply: "554 5.7.1 Spam"}
 	withFailingHop(t, failure, func(t *testing.T, x *incident) {
 		x.node.rules(func(r *Rules) { r.Retry = every(t, time.Minute, time.Hour) })
 		for i := range 3 {

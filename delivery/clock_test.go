@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/delivery/retry"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue"
 )
 

@@ -3,12 +3,12 @@ package delivery
 import (
 	"testing"
 
-	"quorumta/internal/config/egress"
-	"quorumta/internal/config/strict"
+	"quorumta/config"
+	"quorumta/config/strict"
 )
 
 func TestDefaultsMatchConfiguration(t *testing.T) {
-	declared := strict.WithDefaults(egress.SMTP{})
+	declared := strict.WithDefaults(config.SMTPTransport{})
 	got := Limits{}.withDefaults()
 	if got.Messages != declared.Messages {
 		t.Errorf("Messages = %v, but the configuration declares %v", got.Messages, declared.Messages)

@@ -15,8 +15,8 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/dns"
-	"quorumta/internal/test/testenv"
+	"quorumta/dns"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/intake"
 )

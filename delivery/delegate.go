@@ -7,16 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/meters"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
-	"quorumta/delivery/sorting"
-	"quorumta/delivery/waiting"
 	"quorumta/delivery/worker"
-	"quorumta/internal/system/rpc"
-	"quorumta/queue/office"
+	"quorumta/internal/rpc"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -28,8 +25,8 @@ type Peers interface {
 }
 
 const (
-	// slowRouting is the duration of a failed routing from which later mail skips routing on this node.
-	slowRouting = time.Second
+	// slowRoutingThreshold is the duration of a failed routing from which later mail skips routing on this node.
+	slowRoutingThreshold = time.Second
 	// maxFaults limits the faults in the metrics.
 	maxFaults = 10
 )
@@ -41,7 +38,7 @@ func (d *Deliverer) setUpDelegation() worker.DelegationOptions {
 	d.helping = delegation.NewServer(d.deliverDelegated)
 	o := worker.DelegationOptions{
 		Causes: d.causes, Expand: d.expandAll, Started: d.retryDeferredFor, Adopt: d.adoptDelegated,
-		Route: func(ctx context.Context, q *office.Leader, m *state.Message, recipients []uint32) sorting.Result {
+		Route: func(ctx context.Context, q *leader.Leader, m *state.Message, recipients []uint32) recipient.RoutingResult {
 			return d.routeAll(ctx, q, m, recipients)
 		},
 	}
@@ -59,8 +56,8 @@ func routingCause(m *state.Message, n uint32) delegation.Cause {
 
 // delegateUnrouted asks the helpers about recipients for which routing has failed in a way that may depend on this
 // node, such as in a DNS query or lookup. It returns the recipients whose failure should be recorded now.
-func (p *preparation) delegateUnrouted(a *worker.Attempt, list []sorting.RoutedRecipient) (rest []sorting.RoutedRecipient) {
-	var doubtful []sorting.RoutedRecipient
+func (p *preparation) delegateUnrouted(a *worker.Attempt, list []recipient.Routed) (rest []recipient.Routed) {
+	var doubtful []recipient.Routed
 	for _, x := range list {
 		if x.Decision.DependsOnNode() {
 			doubtful = append(doubtful, x)
@@ -82,17 +79,17 @@ func (p *preparation) delegateUnrouted(a *worker.Attempt, list []sorting.RoutedR
 }
 
 // describeUnrouted returns the failure behind the first of the listed routing decisions.
-func (p *preparation) describeUnrouted(list []sorting.RoutedRecipient) delegation.Failure {
+func (p *preparation) describeUnrouted(list []recipient.Routed) delegation.Failure {
 	decision := &list[0].Decision
 	kind := decision.Kind
-	request := recipient.Request(p.m, list[0].N, func() (map[string]string, error) { return nil, nil })
+	request := recipient.RoutingRequest(p.m, list[0].N, func() (map[string]string, error) { return nil, nil })
 	id := p.key.ID
 	d := p.Deliverer
 	f := delegation.Failure{
 		Cause: routingCause(p.m, list[0].N), Stage: delegation.Routing,
 		Subject: "router " + cmp.Or(decision.Router, "selection"), Reason: decision.Reply.Text, Summary: breaker.Quote(decision.Reply),
 		Public: d.rules.Load().Router.UsesMX(decision.Router),
-		Sticky: kind == route.Defer && p.o.Now().Sub(p.read) >= slowRouting,
+		Sticky: kind == route.Defer && p.o.Now().Sub(p.read) >= slowRoutingThreshold,
 		Check: func(ctx context.Context) bool {
 			again := d.rules.Load().Router.Route(ctx, request)
 			if again.Kind == route.Deliver {
@@ -151,7 +148,7 @@ func (p *preparation) delegateAll(recipients []uint32, ticket *worker.Ticket) {
 func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Target) {
 	switch {
 	case f.Stage == delegation.Routing:
-		d.markRecovered(waiting.Cause{Domain: f.Cause.Domain})
+		d.markRecovered(WaitCause{Domain: f.Cause.Domain})
 	case f.Stage == delegation.Transaction && f.Cause.Domain != "":
 		for _, s := range d.sites.All() {
 			if s.Key() == f.Cause.Key {
@@ -161,7 +158,7 @@ func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Targe
 	case f.Stage != delegation.Signing:
 		for _, t := range targets {
 			for _, h := range t.Hosts {
-				d.markRecovered(waiting.Cause{Host: strings.ToLower(h.Name)})
+				d.markRecovered(WaitCause{Host: strings.ToLower(h.Name)})
 			}
 		}
 	}
@@ -169,7 +166,7 @@ func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Targe
 
 // retryWithHelpers makes a deferred recipient due if it is time to ask the helpers about its cause again. This node's
 // probes cannot notice that only another node has recovered.
-func (d *Deliverer) retryWithHelpers(ctx context.Context, q *office.Leader, due waiting.Due, cause delegation.Cause) {
+func (d *Deliverer) retryWithHelpers(ctx context.Context, q *leader.Leader, due DueProbe, cause delegation.Cause) {
 	if d.o.Peers == nil || !d.workers.HasHelper(q.Shard()) || !d.causes.At(cause.Key).TakeRetry(cause) {
 		return
 	}
@@ -179,10 +176,10 @@ func (d *Deliverer) retryWithHelpers(ctx context.Context, q *office.Leader, due 
 }
 
 // nodeFaults returns the oldest failures for which other nodes deliver this node's mail, for the metrics.
-func (d *Deliverer) nodeFaults() (list []meters.NodeFault) {
+func (d *Deliverer) nodeFaults() (list []worker.NodeFault) {
 	faults := d.causes.Faults()
 	for _, f := range faults[:min(len(faults), maxFaults)] {
-		list = append(list, meters.NodeFault{Cause: f.Subject, Reason: f.Reason, Helper: f.Helper, Since: d.o.Now().Sub(f.Since)})
+		list = append(list, worker.NodeFault{Cause: f.Subject, Reason: f.Reason, Helper: f.Helper, Since: d.o.Now().Sub(f.Since)})
 	}
 	return list
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 func TestOutdatedHelperDoesNotRedirectMail(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/delivery/smtpc"
-	"quorumta/internal/test/testenv"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/internal/testenv"
 )
 
 func TestStallBlamesOnlyANodeThatHasNotDeliveredSince(t *testing.T) {
@@ -30,7 +30,7 @@ func TestStallBlamesOnlyANodeThatHasNotDeliveredSince(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := openReplicas(t, func(o *Options) {
-					o.Sites.SMTP.Timeouts = smtpc.Timeouts{Hello: timeout, Mail: timeout, Rcpt: timeout, Data: timeout}
+					o.Sites.SMTP.Timeouts = smtpclient.Timeouts{Hello: timeout, Mail: timeout, Rcpt: timeout, Data: timeout}
 				})
 				c.useSmarthost()
 				for range x.rounds {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue"
 )
 

@@ -6,21 +6,21 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/sorting"
-	"quorumta/delivery/window"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/delegation"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/worker"
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 const (
 	// catchUpTimeout is how long a helper waits for its replica to have the message, checking every catchUpInterval.
 	catchUpTimeout  = 5 * time.Second
 	catchUpInterval = 10 * time.Millisecond
-	// helpedTTL is how long a helper's destinations count the mail of a shard that it has helped as waiting for them.
-	helpedTTL = time.Hour
+	// helpedShardTTL is how long a helper's destinations count the mail of a shard that it has helped as waiting for them.
+	helpedShardTTL = time.Hour
 )
 
 // deliverDelegated routes and sends the recipients that another node's leader has delegated. It returns the
@@ -28,7 +28,7 @@ const (
 func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Action) {
 	task := s.Task
 	defer func() {
-		if panics.Report(d.o.Log, "delegated routing of "+string(task.ID), recover()) != nil {
+		if goroutine.ReportPanic(d.o.Log, "delegated routing of "+string(task.ID), recover()) != nil {
 			last = delegation.Unavailable
 		}
 	}()
@@ -38,8 +38,8 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 		return delegation.Unavailable
 	}
 	d.helpedShards.Store(task.ID.Shard(), d.o.Now())
-	key := window.Key{Office: window.Leadership{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
-	p := preparation{Deliverer: d, key: key, leader: s.Replica.(*office.Leader), m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
+	key := activequeue.Key{Office: activequeue.Leadership{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
+	p := preparation{Deliverer: d, key: key, leader: s.Replica.(*leader.Leader), m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
 	places := p.routeTraced(ctx)
 	if !d.matchesLeader(ctx, task, &places) {
 		return delegation.Unsuitable
@@ -66,7 +66,7 @@ func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 	}
 	ctx, cancel := context.WithTimeout(s.Context(), catchUpTimeout)
 	defer cancel()
-	for ; ctx.Err() == nil; pause(ctx, catchUpInterval, nil) {
+	for ; ctx.Err() == nil; sleepOrWake(ctx, catchUpInterval, nil) {
 		if _, known := replica.Phase(task.ID, slices.Max(task.Recipients)); !known {
 			continue
 		}
@@ -82,12 +82,12 @@ func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 
 // matchesLeader reports whether this node's routes are acceptable to the leader. A difference in configuration or DNS
 // must not redirect or bounce the mail, or send it with less protection.
-func (d *Deliverer) matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.Result) bool {
+func (d *Deliverer) matchesLeader(ctx context.Context, task *delegation.Task, places *recipient.RoutingResult) bool {
 	if task.Router == "" {
 		return task.Digests == nil || usesSameRouters(places, d.rules.Load().Router.Digests(), task.Digests)
 	}
 	for _, e := range places.Ended {
-		if slices.ContainsFunc(e.List, func(x sorting.RoutedRecipient) bool { return !x.Decision.DependsOnNode() }) {
+		if slices.ContainsFunc(e.List, func(x recipient.Routed) bool { return !x.Decision.DependsOnNode() }) {
 			return false
 		}
 	}
@@ -110,8 +110,8 @@ func (d *Deliverer) matchesLeader(ctx context.Context, task *delegation.Task, pl
 }
 
 // usesSameRouters reports whether each router that has made a decision has the same digest on both nodes.
-func usesSameRouters(places *sorting.Result, own, leader map[string]string) bool {
-	differs := func(x sorting.RoutedRecipient) bool {
+func usesSameRouters(places *recipient.RoutingResult, own, leader map[string]string) bool {
+	differs := func(x recipient.Routed) bool {
 		router := x.Decision.Router
 		return own[router] != leader[router] || (router == "" && !maps.Equal(own, leader))
 	}
@@ -129,7 +129,7 @@ func usesSameRouters(places *sorting.Result, own, leader map[string]string) bool
 }
 
 // reportUnrouted passes the recipients that routing has failed or deferred to the leader.
-func (p *preparation) reportUnrouted(ended []sorting.Unrouted) {
+func (p *preparation) reportUnrouted(ended []recipient.Unrouted) {
 	for _, e := range ended {
 		report := delegation.Report{By: p.o.Process, Stage: delegation.Routing, Handling: e.Handling}
 		for i, v := range unroutedVerdicts(e.List) {
@@ -140,7 +140,7 @@ func (p *preparation) reportUnrouted(ended []sorting.Unrouted) {
 }
 
 // reportExpansions passes alias expansions to the leader.
-func (p *preparation) reportExpansions(list []sorting.RoutedRecipient) {
+func (p *preparation) reportExpansions(list []recipient.Routed) {
 	step := delegation.Step{Action: delegation.Expand}
 	for _, x := range list {
 		d := &x.Decision
@@ -156,9 +156,9 @@ func (p *preparation) reportExpansions(list []sorting.RoutedRecipient) {
 }
 
 // helpedReplica returns this node's replica of the message's shard if it has recently helped the leader, or else nil.
-func (d *Deliverer) helpedReplica(id mail.MessageID) *office.Leader {
+func (d *Deliverer) helpedReplica(id mail.MessageID) *leader.Leader {
 	at, helped := d.helpedShards.Load(id.Shard())
-	if !helped || d.o.Now().Sub(at.(time.Time)) > helpedTTL {
+	if !helped || d.o.Now().Sub(at.(time.Time)) > helpedShardTTL {
 		return nil
 	}
 	return d.o.Queue.Follower(id.Shard(), 0)

@@ -17,32 +17,26 @@ import (
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 	"golang.org/x/sync/semaphore"
 
-	"quorumta/delivery/crew"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/failures"
-	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/waitreason"
 	"quorumta/delivery/limit"
-	"quorumta/delivery/loopguard"
-	"quorumta/delivery/meters"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
-	"quorumta/delivery/thaw"
-	"quorumta/delivery/waiting"
-	"quorumta/delivery/warmup"
-	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
-	"quorumta/internal/mailflow"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/security/tlspolicy"
+	"quorumta/telemetry/mailflow"
 )
 
 // Options configures a Deliverer. A field has a default only if its comment says so.
@@ -58,7 +52,7 @@ type Options struct {
 	Rules
 	// LoopGuard tracks the addresses that the relay listens on. Run keeps it up to date. It is nil if the
 	// router does not use it.
-	LoopGuard *loopguard.Guard
+	LoopGuard *route.LoopGuard
 	// Failures is the cluster-wide table of failing hosts. Run exchanges it with other nodes. If nil, a
 	// node-local table is used.
 	Failures *failures.Table
@@ -69,7 +63,7 @@ type Options struct {
 	// Sites holds the EHLO name, TLS roots, timeouts and limits for destinations. Its clock defaults to Now.
 	Sites  site.Options
 	Limits Limits
-	// Reserve is passed to warmup.Options. It is nil on a standalone node.
+	// Reserve is passed to limit.WarmUpOptions. It is nil on a standalone node.
 	Reserve func(ctx context.Context, key string, maximum int) bool
 	// Unsuppress removes an application's suppression of an address if a bounce of at most the given age caused
 	// it. It may be nil.
@@ -111,9 +105,9 @@ type Rules struct {
 	Warnings retry.Warnings
 	DSN      *dsn.Builder
 	// Freeze determines how messages frozen by the relay are thawed or expired.
-	Freeze thaw.Freeze
+	Freeze outcome.FreezeRules
 	// Tried is passed to outcome.Rules.
-	Tried func(ctx context.Context, f *policy.Facts, failed bool)
+	Tried func(ctx context.Context, f *policy.Input, failed bool)
 	// Outgoing transforms outbound messages. It may be nil.
 	Outgoing *outgoing.Rules
 }
@@ -205,8 +199,8 @@ type Deliverer struct {
 	rules       atomic.Pointer[Rules]
 	sites       *site.Set
 	failures    knownFailures
-	window      *window.Window
-	meters      *meters.Meters
+	window      *activequeue.Window
+	meters      *worker.Meters
 	leaders     leaderSet
 	suspensions *suspension.Watcher
 	routingLimits
@@ -218,7 +212,7 @@ type Deliverer struct {
 	// fallbackRuns admits the calls of DeliverFallback.
 	fallbackRuns *semaphore.Weighted
 	// tracedWaits holds the suspensions and missing keys that traced messages are waiting for.
-	tracedWaits waitreason.Pending
+	tracedWaits worker.PendingWaits
 	// merging holds the mergeKey of each merge of DSNs that is in progress.
 	merging sync.Map
 	// lastTried is the last message for which isBeingTried has read that it is.
@@ -227,11 +221,11 @@ type Deliverer struct {
 	refilling atomic.Bool
 	// These caches serve the status and the metrics.
 	mxHops         mxHopCache
-	forgottenCache forgottenSuspensions
+	forgottenCache overdueSuspensionSet
 
 	// workers runs delivery attempts. recorders runs the tasks that route messages and record outcomes.
 	workers   *worker.Pool
-	recorders crew.Pool
+	recorders goroutine.Pool
 	// records is canceled by cancelRecords when shutdown stops waiting for outcomes to be committed.
 	records       context.Context
 	cancelRecords context.CancelFunc
@@ -245,32 +239,32 @@ func New(o Options) (*Deliverer, error) {
 		wall = o.Now
 	}
 	o = o.withDefaults()
-	o.Sites.WarmUp = warmup.New(warmup.Options{Node: o.Process.Node, Notes: o.Queue, Reserve: o.Reserve, Now: wall, Log: o.Log})
+	o.Sites.WarmUp = limit.NewWarmUpTracker(limit.WarmUpOptions{Node: o.Process.Node, Notes: o.Queue, Reserve: o.Reserve, Now: wall, Log: o.Log})
 	d := &Deliverer{
 		o:     o,
 		sites: site.New(o.Sites),
-		window: window.New(window.Limits{
+		window: activequeue.New(activequeue.Limits{
 			Jobs: o.Limits.Window, Connections: o.Limits.Connections, Pressed: o.Pressed,
 		}, o.Now),
-		routingLimits: routingLimits{routing: semaphore.NewWeighted(int64(o.Limits.Routing)), gate: newGate(max(1, o.Limits.Routing/16), max(1, o.Limits.Routing*3/4))},
+		routingLimits: routingLimits{routing: semaphore.NewWeighted(int64(o.Limits.Routing)), gate: newKeyedLimiter(max(1, o.Limits.Routing/16), max(1, o.Limits.Routing*3/4))},
 	}
 	d.fallbackRuns = semaphore.NewWeighted(maxFallbackRuns)
 	d.stopFallback()
 	delegating := d.setUpDelegation()
-	if err := meters.ObserveNodeFaults(o.Meter, o.Process.Node, d.nodeFaults); err != nil {
+	if err := worker.ObserveNodeFaults(o.Meter, o.Process.Node, d.nodeFaults); err != nil {
 		return nil, err
 	}
 	var err error
-	d.meters, err = meters.New(o.Meter, outcome.VerdictNames())
+	d.meters, err = worker.NewMeters(o.Meter, outcome.VerdictNames())
 	d.failures.Table = o.Failures
 	d.failures.recovered.nonEmpty = make(chan struct{}, 1)
-	d.failures.waiting = waiting.New()
+	d.failures.waiting = NewProbeScheduler()
 	d.sites.Watch(d.watchHop)
 	d.failures.OnRecovery(d.onHostsRecovered)
 	d.failures.OnRetry(d.retryLocally)
 	d.failures.OnAccept(d.sampleHost)
 	d.records, d.cancelRecords = context.WithCancel(context.Background())
-	err = errors.Join(err, meters.Observe(o.Meter, d.currentLoad), meters.ObserveFailing(o.Meter, d.failingSites), meters.ObserveRefusing(o.Meter, d.refusingSites))
+	err = errors.Join(err, worker.ObserveLoad(o.Meter, d.currentLoad), worker.ObserveFailing(o.Meter, d.failingSites), worker.ObserveRefusing(o.Meter, d.refusingSites))
 	if err != nil {
 		return nil, err
 	}
@@ -294,14 +288,14 @@ func New(o Options) (*Deliverer, error) {
 	d.SetRules(o.Rules)
 	o.Queue.SetDispatcher(d)
 	d.o.Rules = Rules{} // do not keep the initial rules alive after a reload; they may be large
-	return d, meters.ObserveForgotten(o.Meter, d.forgotten)
+	return d, worker.ObserveOverdueSuspensions(o.Meter, d.forgotten)
 }
 
 // routingLimits limits how many messages are routed at once: in total, per domain, and for all domains whose
 // DNS may be slow.
 type routingLimits struct {
 	routing *semaphore.Weighted
-	gate    *gate
+	gate    *keyedLimiter
 }
 
 // Sites returns the known destinations in no particular order, the number of waiting jobs by destination key,
@@ -314,7 +308,7 @@ func (d *Deliverer) Sites() ([]*site.Site, map[string]int, *suspension.Watcher) 
 func (d *Deliverer) ProviderProfiles() *providers.Table { return d.sites.ProviderProfiles() }
 
 // WarmUps returns the progress of each IP address being warmed up, per provider.
-func (d *Deliverer) WarmUps() []warmup.Status { return d.o.Sites.WarmUp.Status() }
+func (d *Deliverer) WarmUps() []limit.WarmUpStatus { return d.o.Sites.WarmUp.Status() }
 
 // SetRules replaces the rules. An attempt in progress keeps its route, but its outcome is evaluated under the
 // new rules.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"quorumta/internal/dns"
+	"quorumta/dns"
 )
 
 // The steps of a session at which an address can fail, besides the SMTP verbs.
@@ -172,9 +172,9 @@ func (z generatedZones) LookupHost(_ context.Context, name string) (list []netip
 }
 
 // LookupNamed implements route.Resolver.
-func (z generatedZones) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+func (z generatedZones) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := z.LookupHost(ctx, name)
-	return dns.Named{Name: name, Addrs: addrs}, err
+	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
 
 // serverFarm runs the servers of all destinations on one port, for one client.

@@ -10,15 +10,15 @@ import (
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc"
-	"quorumta/internal/policy"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/policy"
 )
 
 // openWithEgress starts a test node with the given egress settings and outgoing rules.
 func openWithEgress(t *testing.T, s *egress.Settings, rules *outgoing.Rules) *testNode {
 	return open(t, func(o *Options) {
 		o.Outgoing = rules
-		o.Transports = map[string]site.Transport{"smtp": {SMTP: smtpc.Options{Hostname: "us.example"}, Egress: s}}
+		o.Transports = map[string]site.Transport{"smtp": {SMTP: smtpclient.Options{Hostname: "us.example"}, Egress: s}}
 	})
 }
 
@@ -32,7 +32,7 @@ const (
 func TestContentIsConvertedForServer(t *testing.T) {
 	long := mimeTop + "\r\n" + strings.Repeat("x", 1500) + "\r\n"
 	for name, c := range map[string]struct {
-		convert egress.Convert
+		convert egress.Conversion
 		accepts bool
 		content string
 		want    string // substring of the delivered content
@@ -40,14 +40,14 @@ func TestContentIsConvertedForServer(t *testing.T) {
 	}{
 		"text":           {content: umlaut, want: "quoted-printable\r\n\r\n=C3=BC\r\n"},
 		"taken":          {content: umlaut, accepts: true, want: "8bit\r\n\r\nü\r\n"},
-		"left":           {egress.Convert{EightBit: egress.EightBitLeave}, false, umlaut, "8bit\r\n\r\nü\r\n", ""},
-		"refused":        {egress.Convert{EightBit: egress.EightBitRefuse}, false, umlaut, "", "failed[0] 554"},
+		"left":           {egress.Conversion{EightBit: egress.EightBitLeave}, false, umlaut, "8bit\r\n\r\nü\r\n", ""},
+		"refused":        {egress.Conversion{EightBit: egress.EightBitRefuse}, false, umlaut, "", "failed[0] 554"},
 		"signed":         {content: sealed, story: "failed[0] 554"},
-		"signed, tried":  {egress.Convert{EightBit: egress.EightBitTry}, false, sealed, "\r\nü\r\n--b", ""},
+		"signed, tried":  {egress.Conversion{EightBit: egress.EightBitTry}, false, sealed, "\r\nü\r\n--b", ""},
 		"long":           {content: long, want: strings.Repeat("x", 1500)},
-		"long, repaired": {egress.Convert{LongLines: egress.LinesRepair}, true, long, "quoted-printable\r\n\r\nxxx", ""},
-		"long, refused":  {egress.Convert{LongLines: egress.LinesRefuse}, true, long, "", "failed[0] 554"},
-		"not long":       {egress.Convert{LongLines: egress.LinesRefuse}, true, umlaut, "ü", ""},
+		"long, repaired": {egress.Conversion{LongLines: egress.LinesRepair}, true, long, "quoted-printable\r\n\r\nxxx", ""},
+		"long, refused":  {egress.Conversion{LongLines: egress.LinesRefuse}, true, long, "", "failed[0] 554"},
+		"not long":       {egress.Conversion{LongLines: egress.LinesRefuse}, true, umlaut, "ü", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/intake"
@@ -32,7 +32,7 @@ func (k *removableKey) Active() (*encryption.Key, error) { return k.Ring().Key(k
 // period. The mail neither bounces, expires nor is held, and is delivered with its header edits afterward.
 func TestMissingKeyLeavesMailAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ring, err := encryption.ParseRing([]byte(encryption.Generate()))
+		ring, err := encryption.ParseRing([]byte(encryption.GenerateKey()))
 		if err != nil {
 			t.Fatal(err)
 		}

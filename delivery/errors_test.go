@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/policy"
-	"quorumta/internal/test/nexthop"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/policy"
 	"quorumta/queue/intake"
+	"quorumta/smtp/smtptest"
 )
 
 // eximErrors is an Exim configuration with a list that has an owner, and three delivering routers whose
@@ -135,16 +135,16 @@ func ourErrorRouting(t *testing.T, local string) errorRouting {
 // eximFailures is like ourErrorRouting, but runs Exim for each local-part.
 func eximFailures(t *testing.T, locals []string) map[string]errorRouting {
 	t.Helper()
-	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
-	testenv.Root(t, "Exim delivers")
+	exim := testenv.RequireProgram(t, "exim4-daemon-light", "exim4")
+	testenv.RequireRoot(t, "Exim delivers")
 	var mu sync.Mutex // guards got
 	var got errorRouting
-	hop := &nexthop.Server{OnRcpt: func(m nexthop.Message, to string) error {
+	hop := &smtptest.NextHop{OnRcpt: func(m smtptest.Message, to string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if strings.HasSuffix(to, "@a.example") {
 			got.path = m.From
-			return nexthop.Reply("550 5.1.1 unknown")
+			return smtptest.ReplyError("550 5.1.1 unknown")
 		}
 		got.report += to
 		return nil

@@ -4,48 +4,45 @@ import (
 	"errors"
 	"log/slog"
 
-	"quorumta/delivery/expand"
-	"quorumta/delivery/meters"
 	"quorumta/delivery/outcome"
-	"quorumta/delivery/sorting"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/worker"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // maxExpansionBatch limits both the expanded and the resulting recipients in one batch. A larger expansion is
 // committed separately.
 const maxExpansionBatch = 250
 
-// expansions batches the alias expansions of one message so that they are committed together.
-type expansions struct {
+// expansionBatch batches the alias expansions of one message so that they are committed together.
+type expansionBatch struct {
 	d       *Deliverer
-	leader  *office.Leader
+	leader  *leader.Leader
 	m       *state.Message
-	list    []expanded
+	list    []expandedRecipient
 	events  []event.Event
 	targets int
 	// reroute is set if the message should be routed again.
 	reroute bool
 }
 
-// expanded is an expanded recipient and the number of recipients that replace it.
-type expanded struct {
-	*sorting.RoutedRecipient
+// expandedRecipient is an expanded recipient and the number of recipients that replace it.
+type expandedRecipient struct {
+	*recipient.Routed
 	targets int
 }
 
 // expandAll commits the alias expansions of the listed recipients. It reports whether the message should be
 // routed again.
-func (d *Deliverer) expandAll(q *office.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool) {
+func (d *Deliverer) expandAll(q *leader.Leader, m *state.Message, list []recipient.Routed) (again bool) {
 	if len(list) == 0 {
 		return false
 	}
-	tracker := expand.NewIndex(m)
-	x := expansions{d: d, leader: q, m: m}
+	tracker := recipient.NewExpansionIndex(m)
+	x := expansionBatch{d: d, leader: q, m: m}
 	for i := range list {
 		e := &list[i]
 		a := d.workers.NewAttempt(q, m, nil)
@@ -66,11 +63,11 @@ func (d *Deliverer) expandAll(q *office.Leader, m *state.Message, list []sorting
 			if len(x.list) == maxExpansionBatch || x.targets+into > maxExpansionBatch {
 				done = x.commitBatch()
 			}
-			x.list = append(x.list, expanded{e, into})
+			x.list = append(x.list, expandedRecipient{e, into})
 			x.events = append(x.events, all[0].Events...)
 			x.targets += into
 		} else {
-			done = x.commitBatch() && x.commitSingle(a, expanded{e, into}, all)
+			done = x.commitBatch() && x.commitSingle(a, expandedRecipient{e, into}, all)
 		}
 		if !done {
 			return x.reroute // another leader is expanding the message, or we are shutting down
@@ -81,7 +78,7 @@ func (d *Deliverer) expandAll(q *office.Leader, m *state.Message, list []sorting
 }
 
 // commitBatch commits the batched expansions. It returns false if the caller should stop expanding.
-func (ex *expansions) commitBatch() bool {
+func (ex *expansionBatch) commitBatch() bool {
 	if len(ex.list) == 0 {
 		return true
 	}
@@ -94,9 +91,9 @@ func (ex *expansions) commitBatch() bool {
 }
 
 // commitSingle commits the parts of one expansion. It returns false if the caller should stop expanding.
-func (ex *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.EventGroup) bool {
+func (ex *expansionBatch) commitSingle(a *worker.Attempt, e expandedRecipient, all []outcome.EventGroup) bool {
 	for i, part := range all {
-		if !ex.commitPart(a, []expanded{e}, part, i == len(all)-1) {
+		if !ex.commitPart(a, []expandedRecipient{e}, part, i == len(all)-1) {
 			return false
 		}
 	}
@@ -105,14 +102,14 @@ func (ex *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.
 
 // commitPart commits events for the listed expansions; last marks the part that completes them. It returns
 // false if the caller should stop expanding.
-func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outcome.EventGroup, last bool) bool {
+func (ex *expansionBatch) commitPart(a *worker.Attempt, list []expandedRecipient, events outcome.EventGroup, last bool) bool {
 	d := ex.d
 	id := ex.m.Accepted.ID
 	err := a.Resolve(events)
 	switch {
-	case errors.Is(err, office.ErrTooNew):
+	case errors.Is(err, leader.ErrTooNew):
 		for _, e := range list {
-			d.deferExpansion(a, e.RoutedRecipient, err)
+			d.deferExpansion(a, e.Routed, err)
 		}
 		return false
 	case err != nil:
@@ -122,11 +119,11 @@ func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outc
 		return true
 	}
 	ex.reroute = true
-	if phase, open := ex.leader.Phase(id, list[len(list)-1].N); open && phase != roster.Expanded {
+	if phase, open := ex.leader.Phase(id, list[len(list)-1].N); open && phase != state.Expanded {
 		return false // an earlier leader committed parts first; the next pass adds the rest
 	}
 	for _, e := range list {
-		d.meters.CountOutcome(d.records, meters.Labels{Outcome: "expanded"})
+		d.meters.CountOutcome(d.records, worker.OutcomeLabels{Outcome: "expanded"})
 		d.o.Log.LogAttrs(d.records, slog.LevelInfo, "expanded",
 			slog.String("id", string(id)),
 			slog.String("from", ex.m.Accepted.Envelope.From.String()),
@@ -141,7 +138,7 @@ func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outc
 }
 
 // deferExpansion defers a recipient whose expansion failed.
-func (d *Deliverer) deferExpansion(a *worker.Attempt, e *sorting.RoutedRecipient, cause error) {
+func (d *Deliverer) deferExpansion(a *worker.Attempt, e *recipient.Routed, cause error) {
 	reply := mail.Reply{Code: 451, Enhanced: "4.3.5", Text: cause.Error()}
 	a.Record([]outcome.Verdict{{
 		Recipient: e.N, What: outcome.Deferred, Kind: event.ErrorRouting, Reply: reply, Router: e.Decision.Router,

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"

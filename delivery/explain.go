@@ -12,11 +12,11 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/verify"
-	"quorumta/internal/policy"
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
-	"quorumta/queue/office"
+	"quorumta/policy"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
+	"quorumta/security/tlspolicy"
 )
 
 // Explain returns the reason why each queued recipient of a message is waiting. ok is false if this node does
@@ -26,7 +26,7 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	if m == nil {
 		return nil, false
 	}
-	key := windowKey(q, id)
+	key := activeQueueKey(q, id)
 	c := explain.Case{
 		Message: m, Now: q.Now(), Parked: d.window.Parked(key).Site, Suspensions: d.suspensions, Failures: d.failures.Table,
 		Plan: func(n uint32) retry.Plan { return d.retryPlan(q, m, n) }, Warnings: d.rules.Load().Warnings,
@@ -45,10 +45,10 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	return c.Waiting(), true
 }
 
-// maxTraced limits the recipients traced per message, because each may need DNS queries.
-const maxTraced = 100
+// maxTracedRecipients limits the recipients traced per message, because each may need DNS queries.
+const maxTracedRecipients = 100
 
-// Trace returns the routes of the first maxTraced queued recipients of a message under the current rules and
+// Trace returns the routes of the first maxTracedRecipients queued recipients of a message under the current rules and
 // DNS. ok has the same meaning as for Explain.
 func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain.Traced, ok bool) {
 	q, m := d.findMessage(id)
@@ -63,12 +63,12 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 	t := explain.Tracer{
 		Router: r.Router, TLS: r.TLS, Failures: d.failures.Table, Retry: r.Retry, Limits: r.Sites, Known: d.ProviderProfiles(), Now: d.o.Now,
 		Site:    func(key string) *site.Site { return sites[key] },
-		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return d.sites.WithEgress(x, f, id) },
+		Leaving: func(x route.Target, f *policy.Input) (route.Target, error) { return d.sites.WithEgress(x, f, id) },
 	}
-	fields := recipient.Header(q, &m.Accepted)
+	fields := recipient.HeaderLoader(q, &m.Accepted)
 	for i := range m.Recipients {
 		n := uint32(i)
-		if !m.Recipients[i].Phase.IsQueued() || len(all) == maxTraced {
+		if !m.Recipients[i].Phase.IsQueued() || len(all) == maxTracedRecipients {
 			continue
 		}
 		t.Order = func(s *site.Site) string {
@@ -78,7 +78,7 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 			}
 			return d.lookupSuspension(key).Describe(key)
 		}
-		request := recipient.Request(m, n, fields)
+		request := recipient.RoutingRequest(m, n, fields)
 		request.Hosts = d.suspensions.Hosts(m, n)
 		trace, _ := t.Trace(ctx, request, &m.Accepted.Envelope)
 		all = append(all, explain.Traced{Recipient: n, Trace: trace})
@@ -99,7 +99,7 @@ func (d *Deliverer) Hops() verify.HopsOptions {
 
 // findMessage returns the active leader of the message's shard and the queued message. Both are nil if this
 // node does not deliver for the shard, and the message is nil if it is not queued.
-func (d *Deliverer) findMessage(id mail.MessageID) (*office.Leader, *state.Message) {
+func (d *Deliverer) findMessage(id mail.MessageID) (*leader.Leader, *state.Message) {
 	q := d.leaderOf(id)
 	if q == nil {
 		return nil, nil
@@ -109,7 +109,7 @@ func (d *Deliverer) findMessage(id mail.MessageID) (*office.Leader, *state.Messa
 }
 
 // leaderOf returns the active leader of the message's shard, or nil if this node does not deliver for the shard.
-func (d *Deliverer) leaderOf(id mail.MessageID) *office.Leader {
+func (d *Deliverer) leaderOf(id mail.MessageID) *leader.Leader {
 	for _, q := range d.leaders.all() {
 		if q.Shard() == id.Shard() {
 			return q
@@ -125,7 +125,7 @@ func (d *Deliverer) lookupSuspension(key string) explain.Suspension {
 }
 
 // retryPlan applies the retry rules to the last failure of recipient n.
-func (d *Deliverer) retryPlan(q *office.Leader, m *state.Message, n uint32) retry.Plan {
+func (d *Deliverer) retryPlan(q *leader.Leader, m *state.Message, n uint32) retry.Plan {
 	rules := d.rules.Load()
 	r := &m.Recipients[n]
 	v := outcome.Verdict{Recipient: n, What: outcome.Deferred, Kind: r.Error, Reply: r.Reply}

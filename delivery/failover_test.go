@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/dns"
+	"quorumta/dns"
 	"quorumta/queue"
 )
 

@@ -5,13 +5,13 @@ import (
 
 	"quorumta/delivery/failures"
 	"quorumta/delivery/outcome"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
-	"quorumta/delivery/sorting"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -22,7 +22,7 @@ import (
 // A recipient whose retry time has run out gets a last attempt, unless the hosts are also past their cutoff;
 // then all mail shares one attempt per interval (Exim's delay_after_cutoff). A message that an operator has
 // retried or resent is always tried.
-func (d *Deliverer) splitByHostFailure(q *office.Leader, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
+func (d *Deliverer) splitByHostFailure(q *leader.Leader, m *state.Message, g recipient.Group) (wait []outcome.Verdict, try []uint32) {
 	if q.WasRetried(m.Accepted.ID) || m.Accepted.Resent.Of != "" {
 		return nil, g.Recipients
 	}
@@ -59,7 +59,7 @@ func (d *Deliverer) isRetryScheduled(t route.Target) bool {
 
 // deferIfHostsFailing defers the recipients of g whose hosts are known to be failing, and returns the
 // recipients to try.
-func (p *preparation) deferIfHostsFailing(g sorting.Group) []uint32 {
+func (p *preparation) deferIfHostsFailing(g recipient.Group) []uint32 {
 	wait, try := p.splitByHostFailure(p.leader, p.m, g)
 	if len(wait) > 0 {
 		a := p.newAttempt()
@@ -72,7 +72,7 @@ func (p *preparation) deferIfHostsFailing(g sorting.Group) []uint32 {
 }
 
 // makeDue makes recipients due now without consuming a retry step.
-func (d *Deliverer) makeDue(ctx context.Context, q *office.Leader, id mail.MessageID, recipients []uint32) error {
+func (d *Deliverer) makeDue(ctx context.Context, q *leader.Leader, id mail.MessageID, recipients []uint32) error {
 	return d.o.Queue.Resolve(ctx, queue.Outcome{ID: id, Events: []event.Event{&event.Deferred{
 		Recipients: recipients, Attempt: event.Attempt{Node: d.o.Process.Node}, Due: q.Now(),
 	}}})

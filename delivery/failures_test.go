@@ -9,7 +9,7 @@ import (
 
 	"quorumta/delivery/failures"
 	"quorumta/delivery/retry"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )

@@ -4,12 +4,11 @@ import (
 	"context"
 	"time"
 
-	"quorumta/delivery/expand"
-	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/sorting"
-	"quorumta/delivery/window"
-	"quorumta/internal/system/panics"
-	"quorumta/queue/office"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/delegation"
+	"quorumta/delivery/recipient"
+	"quorumta/internal/goroutine"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -24,13 +23,13 @@ const (
 // DeliverFallback makes one attempt for recipients of a message in this node's fallback queue, as a helper would, with
 // log in the leader's place. If it expands aliases instead, it returns true. If ctx ends, it still waits for the
 // attempts that may have sent the final dot. It works only during Run, and otherwise waits.
-func (d *Deliverer) DeliverFallback(ctx context.Context, replica *office.Leader, m *state.Message, recipients []uint32, log delegation.FallbackLog) (expanded bool) {
+func (d *Deliverer) DeliverFallback(ctx context.Context, replica *leader.Leader, m *state.Message, recipients []uint32, log delegation.FallbackLog) (expanded bool) {
 	if d.fallbackRuns.Acquire(ctx, 1) != nil {
 		return false
 	}
 	defer d.fallbackRuns.Release(1)
 	id := m.Accepted.ID
-	defer func() { _ = panics.Report(d.o.Log, "routing of "+string(id), recover()) }()
+	defer func() { _ = goroutine.ReportPanic(d.o.Log, "routing of "+string(id), recover()) }()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(d.records, cancel)()
@@ -38,7 +37,7 @@ func (d *Deliverer) DeliverFallback(ctx context.Context, replica *office.Leader,
 	s := delegation.NewFallbackSession(ctx, &delegation.Task{ID: id, Recipients: recipients}, log)
 	s.Replica = replica
 	s.Message = m
-	key := window.Key{Office: window.Leadership{Shard: id.Shard()}, ID: id}
+	key := activequeue.Key{Office: activequeue.Leadership{Shard: id.Shard()}, ID: id}
 	p := preparation{Deliverer: d, key: key, leader: replica, m: m, read: d.o.Now(), due: d.suspensions.Unsuspended(m, recipients), session: s}
 	places := p.routeTraced(ctx)
 	if p.expandFallback(places.Expanded) {
@@ -62,8 +61,8 @@ func (d *Deliverer) DeliverFallback(ctx context.Context, replica *office.Leader,
 
 // expandFallback records alias expansions in the fallback queue, and reports whether there were any. Those that are
 // large or fail are left to the cluster.
-func (p *preparation) expandFallback(list []sorting.RoutedRecipient) (expanded bool) {
-	tracker := expand.NewIndex(p.m)
+func (p *preparation) expandFallback(list []recipient.Routed) (expanded bool) {
+	tracker := recipient.NewExpansionIndex(p.m)
 	for i := range list {
 		e := &list[i]
 		events, err := tracker.Expand(e.N, &e.Decision)

@@ -9,19 +9,17 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/breaker"
 	"quorumta/delivery/retry"
-	"quorumta/delivery/waiting"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 const (
-	// maxFlushed is how many deferred messages of a shard one flush inspects, in due order. The rest keep
+	// maxFlushedMessages is how many deferred messages of a shard one flush inspects, in due order. The rest keep
 	// their schedule.
-	maxFlushed = 50_000
+	maxFlushedMessages = 50_000
 	// flushBatchSize is the number of rows read at once, and flushConcurrency the number of concurrent
 	// commits.
 	flushBatchSize, flushConcurrency = 500, 16
@@ -82,7 +80,7 @@ func (h hostNames) Any() string {
 
 // flushShard makes the shard's recipients that are waiting for one of hosts due now, and returns the number of
 // messages affected. It stops early if ctx is canceled or leadership ends.
-func (d *Deliverer) flushShard(ctx context.Context, q *office.Leader, hosts hostNames) (int, error) {
+func (d *Deliverer) flushShard(ctx context.Context, q *leader.Leader, hosts hostNames) (int, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(flushConcurrency)
 	breakers := d.activeBreakers()
@@ -116,12 +114,12 @@ func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 	_ = group.Wait() // flushShard will hit the same error and report it
 }
 
-// forEachDeferred calls f, in due order, for up to maxFlushed messages that are due in the future and neither
+// forEachDeferred calls f, in due order, for up to maxFlushedMessages messages that are due in the future and neither
 // held nor suspended. It stops early if ctx is canceled or leadership ends.
-func forEachDeferred(ctx context.Context, q *office.Leader, f func(*state.Message)) {
+func forEachDeferred(ctx context.Context, q *leader.Leader, f func(*state.Message)) {
 	row := state.DueRow{Due: q.Now()}
 	farFuture := row.Due.Add(30 * 24 * time.Hour)
-	for seen := 0; seen < maxFlushed && ctx.Err() == nil && q.Context().Err() == nil; {
+	for seen := 0; seen < maxFlushedMessages && ctx.Err() == nil && q.Context().Err() == nil; {
 		rows := q.Due(row, farFuture, flushBatchSize)
 		for _, row = range rows {
 			seen++
@@ -136,7 +134,7 @@ func forEachDeferred(ctx context.Context, q *office.Leader, f func(*state.Messag
 }
 
 // recipientsWaitingFor returns the recipients of m that wait for a session with one of hosts.
-func recipientsWaitingFor(q *office.Leader, m *state.Message, hosts hostNames, breakers []*breaker.Breaker) []uint32 {
+func recipientsWaitingFor(q *leader.Leader, m *state.Message, hosts hostNames, breakers []*breaker.Breaker) []uint32 {
 	var list []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
@@ -151,13 +149,13 @@ func recipientsWaitingFor(q *office.Leader, m *state.Message, hosts hostNames, b
 
 // causeOf returns the host or domain that a deferred recipient is waiting for. It returns false unless the
 // recipient is pending after a host or routing error.
-func causeOf(r *roster.Recipient) (waiting.Cause, bool) {
+func causeOf(r *state.Recipient) (WaitCause, bool) {
 	class := retry.ClassOf(r.Error)
 	switch {
-	case r.Phase != roster.Pending || (class != retry.Host && r.Error != event.ErrorRouting):
-		return waiting.Cause{}, false
+	case r.Phase != state.Pending || (class != retry.Host && r.Error != event.ErrorRouting):
+		return WaitCause{}, false
 	case class == retry.Host && r.Host != "":
-		return waiting.Cause{Host: strings.ToLower(r.Host)}, true
+		return WaitCause{Host: strings.ToLower(r.Host)}, true
 	}
-	return waiting.Cause{Domain: r.Address.Domain}, true
+	return WaitCause{Domain: r.Address.Domain}, true
 }

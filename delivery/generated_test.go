@@ -16,12 +16,12 @@ import (
 
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
-	faults "quorumta/internal/test/outage"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/intake"
 	"quorumta/queue/query"
+	"quorumta/smtp/smtptest"
 )
 
 var (
@@ -47,8 +47,8 @@ const (
 
 // incident is a generated failure of a smarthost, and the traffic that meets it.
 type incident struct {
-	faults.Failure
-	traffic faults.Traffic
+	smtptest.Failure
+	traffic smtptest.Traffic
 	random  *rand.Rand
 	// One message is sent per interval, and count of them during the failure.
 	interval time.Duration
@@ -58,14 +58,14 @@ type incident struct {
 	// retryInterval is that of the retry rule.
 	retryInterval time.Duration
 
-	hop  faults.Hop
+	hop  smtptest.FailingHop
 	node *testNode
 	sent []sentMessage
 }
 
 // sentMessage is a message with a unique recipient.
 type sentMessage struct {
-	faults.Mail
+	smtptest.Transaction
 	id mail.MessageID
 	at time.Time
 }
@@ -86,9 +86,9 @@ func generateIncident(seed int) *incident {
 		}
 		x.restartAt = []int{-1, 0, x.count / 2}[r.IntN(3)]
 	}
-	x.Failure = faults.Generate(r, x.traffic)
-	x.hop.Everyday = func(step faults.Step, m faults.Mail) string {
-		if step == faults.RcptTo && strings.HasPrefix(m.To, "nobody") {
+	x.Failure = smtptest.GenerateFailure(r, x.traffic)
+	x.hop.Everyday = func(step smtptest.SessionStep, m smtptest.Transaction) string {
+		if step == smtptest.StepRcpt && strings.HasPrefix(m.To, "nobody") {
 			return userUnknown
 		}
 		return ""
@@ -126,7 +126,7 @@ func (x *incident) checkLongOutage(t *testing.T) {
 	const day = 24 * time.Hour
 	const messages = 8
 	step := retry.Step{Letter: 'F', Cutoff: 4 * day, Interval: 6 * time.Hour, Factor: 1}
-	x.Scope = faults.Everything
+	x.Scope = smtptest.WholeHop
 	x.start(t)
 	t.Logf("%+v", x.Failure)
 	x.node.rules(func(r *Rules) { r.Retry = ruled(t, retry.Options{PerMessage: true}, step) })
@@ -143,7 +143,7 @@ func (x *incident) checkLongOutage(t *testing.T) {
 	}
 	x.hop.Repair()
 	time.Sleep(afterRepair + longWaitSample)
-	if x.Reply == faults.Stall {
+	if x.Reply == smtptest.Stall {
 		x.node.fastForward(step.Interval + stallTimeout)
 	}
 	for i, m := range x.sent {
@@ -186,7 +186,7 @@ func (x *incident) start(t *testing.T) {
 	c := openReplicatedQueues(t, keeping, connect)
 	c.useSmarthost()
 	x.node = c.leader
-	if x.Scope == faults.OneNode {
+	if x.Scope == smtptest.OneNode {
 		x.Subject = c.leader.Process().Node // the others deliver nothing of their own
 	}
 }
@@ -215,7 +215,7 @@ func (x *incident) play() {
 		}
 		switch {
 		case i == 0:
-			x.send(faults.BadUser)
+			x.send(smtptest.BadUser)
 		case i%20 == 7:
 			x.send(fmt.Sprint("nobody", i))
 		default:
@@ -244,9 +244,9 @@ func (x *incident) checkCost(t *testing.T) {
 	case x.isNarrow():
 		first = nodes
 	}
-	if x.Scope == faults.OneMessage && x.interval < promptly {
+	if x.Scope == smtptest.OneMessage && x.interval < promptly {
 		extra = 0
-		if x.Reply == faults.Stall || strings.HasPrefix(x.Reply, "421") {
+		if x.Reply == smtptest.Stall || strings.HasPrefix(x.Reply, "421") {
 			// The hop may be restarting, so each process tries once more. An attempt in a reused session is repeated.
 			extra = nodes + 2
 			if x.restartAt > 0 {
@@ -256,7 +256,7 @@ func (x *incident) checkCost(t *testing.T) {
 	}
 	allowed := extra
 	for _, m := range x.sent {
-		if x.Affects(m.Mail) || x.Scope == faults.OneNode {
+		if x.Affects(m.Transaction) || x.Scope == smtptest.OneNode {
 			allowed += first + int(time.Since(m.at)/x.retryInterval)
 		}
 	}
@@ -273,7 +273,7 @@ func (x *incident) checkCost(t *testing.T) {
 
 // isNarrow reports whether the hop accepts comparable mail during the failure.
 func (x *incident) isNarrow() bool {
-	return x.Scope == faults.OneMessage || x.Scope == faults.OneSender || x.Scope == faults.OneDomain
+	return x.Scope == smtptest.OneMessage || x.Scope == smtptest.OneSender || x.Scope == smtptest.OneDomain
 }
 
 // fate returns when the hop accepted m and its bounce, or zero times, and how often it received the content of m.
@@ -307,14 +307,14 @@ func (x *incident) checkRecovery(t *testing.T) {
 	if x.interval > promptly {
 		limit += longWaitSample
 	}
-	affected := slices.DeleteFunc(slices.Clone(x.sent), func(m sentMessage) bool { return !x.Affects(m.Mail) })
+	affected := slices.DeleteFunc(slices.Clone(x.sent), func(m sentMessage) bool { return !x.Affects(m.Transaction) })
 	if !x.Permanent() && (x.isNarrow() || len(affected) == 1) {
 		limit = afterRepair + x.retryInterval // isolated deferrals follow the retry rules
 	}
-	if x.Reply == faults.Stall {
+	if x.Reply == smtptest.Stall {
 		limit += stallTimeout
 	}
-	if x.Reply == faults.Stall && x.Step == faults.Dot {
+	if x.Reply == smtptest.Stall && x.Step == smtptest.StepFinalDot {
 		limit += 15 * time.Minute // a recipient that is in doubt follows its retry rule
 	}
 	x.node.waitEmpty()
@@ -324,14 +324,14 @@ func (x *incident) checkRecovery(t *testing.T) {
 	allowed := 0
 	if x.Permanent() && x.interval > loneBounce {
 		allowed = 1 // the first message looks like a bad one
-		if x.Step == faults.Data || x.Step == faults.Dot {
+		if x.Step == smtptest.StepData || x.Step == smtptest.StepFinalDot {
 			allowed = 4 // so few verdicts on the content are no outage
 		}
 	}
 	if failed := x.missing(); len(failed) > allowed && !(x.isNarrow() && x.Permanent()) {
 		t.Errorf("BOUNCED: %d messages, such as %s: %s", len(failed), failed[0].To, x.node.history(failed[0].id))
 	}
-	if x.Scope == faults.OneMessage && x.Permanent() {
+	if x.Scope == smtptest.OneMessage && x.Permanent() {
 		x.checkBadMessage(t)
 	}
 	resend := queue.BulkResend{Query: query.RetainedQuery{Only: query.FailedRecipients}, By: "operator"}
@@ -359,7 +359,7 @@ func (x *incident) checkBadMessage(t *testing.T) {
 // checkDelays checks the mail that some node could deliver throughout the failure.
 func (x *incident) checkDelays(t *testing.T) {
 	limit := promptly
-	if x.Reply == faults.Stall && x.Scope == faults.OneNode {
+	if x.Reply == smtptest.Stall && x.Scope == smtptest.OneNode {
 		limit += stallTimeout
 	}
 	for _, m := range x.sent {
@@ -367,7 +367,7 @@ func (x *incident) checkDelays(t *testing.T) {
 		if strings.HasPrefix(m.To, "nobody") {
 			done = bounced
 		}
-		if !x.Affects(m.Mail) && (done.IsZero() || done.Sub(m.at) > limit) {
+		if !x.Affects(m.Transaction) && (done.IsZero() || done.Sub(m.at) > limit) {
 			t.Errorf("HELD UP: %s took %v, want at most %v: %s", m.To, done.Sub(m.at), limit, x.node.history(m.id))
 			return
 		}

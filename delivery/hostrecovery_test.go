@@ -14,8 +14,8 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/dns"
-	"quorumta/internal/test/testenv"
+	"quorumta/dns"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/query"
@@ -48,9 +48,9 @@ func (r *renamed) LookupHost(ctx context.Context, name string) ([]netip.Addr, dn
 }
 
 // LookupNamed implements route.Resolver.
-func (r *renamed) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+func (r *renamed) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := r.LookupHost(ctx, name)
-	return dns.Named{Name: name, Addrs: addrs}, err
+	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
 
 // smart returns a routing table that sends all mail to one smarthost.

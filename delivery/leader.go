@@ -8,51 +8,49 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/outcome"
-	"quorumta/delivery/scan"
-	"quorumta/delivery/thaw"
-	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
 // leaderSet holds the active shard leaderships that this node is delivering for.
 type leaderSet struct {
 	mu   sync.Mutex
-	held map[window.Leadership]*office.Leader
+	held map[activequeue.Leadership]*leader.Leader
 	// paused counts the leaderships whose delivery is paused.
 	paused atomic.Int64
 }
 
 // get returns the active leader for leadership, or nil if this node has stopped delivering for it.
-func (s *leaderSet) get(leadership window.Leadership) *office.Leader {
+func (s *leaderSet) get(leadership activequeue.Leadership) *leader.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.held[leadership]
 }
 
 // all returns the active leaders in no particular order.
-func (s *leaderSet) all() []*office.Leader {
+func (s *leaderSet) all() []*leader.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.held))
 }
 
 // set registers q as the active leader for leadership.
-func (s *leaderSet) set(leadership window.Leadership, q *office.Leader) {
+func (s *leaderSet) set(leadership activequeue.Leadership, q *leader.Leader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.held == nil {
-		s.held = map[window.Leadership]*office.Leader{}
+		s.held = map[activequeue.Leadership]*leader.Leader{}
 	}
 	s.held[leadership] = q
 }
 
 // remove unregisters the active leader for leadership.
-func (s *leaderSet) remove(leadership window.Leadership) {
+func (s *leaderSet) remove(leadership activequeue.Leadership) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.held, leadership)
@@ -64,7 +62,7 @@ const leasePollInterval = 250 * time.Millisecond
 // serveShard delivers a shard's mail for the duration of one leadership. The queue calls it in its own
 // goroutine. While the leader may not deliver, its jobs are dropped; they are found again in the index when it
 // resumes.
-func (d *Deliverer) serveShard(ctx context.Context, q *office.Leader) {
+func (d *Deliverer) serveShard(ctx context.Context, q *leader.Leader) {
 	d.suspensions.Wait(ctx) // suspended mail must not be sent, so load the suspensions first
 	d.awaitMayDeliver(ctx, q, true, 0)
 	for ctx.Err() == nil {
@@ -83,8 +81,8 @@ func (d *Deliverer) serveShard(ctx context.Context, q *office.Leader) {
 }
 
 // deliverShard delivers a shard's mail until ctx is canceled or the leader may no longer deliver.
-func (d *Deliverer) deliverShard(ctx context.Context, q *office.Leader) {
-	leadership := window.Leadership{Shard: q.Shard(), Term: q.Term()}
+func (d *Deliverer) deliverShard(ctx context.Context, q *leader.Leader) {
+	leadership := activequeue.Leadership{Shard: q.Shard(), Term: q.Term()}
 	d.leaders.set(leadership, q)
 	defer d.leaders.remove(leadership)
 	d.window.AddLeadership(leadership)
@@ -92,16 +90,16 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *office.Leader) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	watchers.Go(func() {
-		d.awaitMayDeliver(ctx, q, false, worker.LateLease)
+		d.awaitMayDeliver(ctx, q, false, worker.MaxLeaseWait)
 		cancel()
 	})
 	watchers.Go(func() {
-		thaw.Run(ctx, thaw.Options{
+		outcome.RunThaw(ctx, outcome.ThawOptions{
 			Office: q, Trusted: d.o.Queue.ClockTrusted,
-			Rules:   func() thaw.Freeze { return d.rules.Load().Freeze },
+			Rules:   func() outcome.FreezeRules { return d.rules.Load().Freeze },
 			Release: d.thawMessage,
 			End: func(m *state.Message) {
-				if verdicts := outcome.HeldTooLong(m); len(verdicts) > 0 {
+				if verdicts := outcome.HoldExpiryVerdicts(m); len(verdicts) > 0 {
 					d.workers.NewAttempt(q, m, nil).Record(verdicts)
 				}
 			},
@@ -109,12 +107,14 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *office.Leader) {
 	})
 	watchers.Go(func() { d.handleOperatorRetries(ctx, q) })
 	watchers.Go(func() { d.surveyLoop(ctx, q) })
-	scan.Run(ctx, scan.Options{
+	scanDueIndex(ctx, scanOptions{
 		Index:  q,
 		Window: d.window,
-		Take:   func(ctx context.Context, id mail.MessageID) { d.routeNew(ctx, window.Key{Office: leadership, ID: id}) },
-		Now:    q.Now,
-		Pace:   d.o.Now,
+		Take: func(ctx context.Context, id mail.MessageID) {
+			d.routeNew(ctx, activequeue.Key{Office: leadership, ID: id})
+		},
+		Now:  q.Now,
+		Pace: d.o.Now,
 	})
 	cancel()
 	watchers.Wait()
@@ -122,15 +122,15 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *office.Leader) {
 
 // thawMessage releases a message that the relay itself has frozen.
 func (d *Deliverer) thawMessage(id mail.MessageID) {
-	if err := d.o.Queue.Thaw(d.records, id, thaw.Holder); err != nil {
+	if err := d.o.Queue.Thaw(d.records, id, outcome.Holder); err != nil {
 		d.o.Log.WarnContext(d.records, "failed to thaw a held message", "id", id, "error", err)
 	}
 }
 
 // awaitMayDeliver waits until MayDeliver has returned allowed continuously for the duration unbroken, or ctx is
 // canceled.
-func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *office.Leader, allowed bool, unbroken time.Duration) {
-	tick := ctxtime.NewTicker(leasePollInterval)
+func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *leader.Leader, allowed bool, unbroken time.Duration) {
+	tick := timeutil.NewAlignedTicker(leasePollInterval)
 	defer tick.Stop()
 	since := d.o.Now()
 	for {
@@ -165,7 +165,7 @@ func (d *Deliverer) maxWait() time.Duration {
 // again, diverts jobs to other upstreams, refills destination queues, defers jobs that have waited too long, and
 // reroutes messages whose alarm has fired.
 func (d *Deliverer) dispatch(ctx context.Context) {
-	tick := ctxtime.NewTicker(250 * time.Millisecond)
+	tick := timeutil.NewAlignedTicker(250 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {

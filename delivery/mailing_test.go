@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // sendMailing delivers a message to n recipients, and returns them and the bytes that this allocates.

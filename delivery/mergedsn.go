@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"quorumta/delivery/thaw"
-	"quorumta/delivery/window"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/outcome"
 	"quorumta/delivery/worker"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -27,7 +27,7 @@ import (
 // time, which is derived from the acceptance time of the original message.
 const (
 	// A waiting DSN is checked again after 1/mergeBackoff of its age, but at least after mergeDelay and at most after
-	// worker.ReportWait. A mailing has thousands.
+	// worker.DSNMergePeriod. A mailing has thousands.
 	mergeDelay   = 250 * time.Millisecond
 	mergeBackoff = 4
 	// maxMergedDSNs is the maximum number of other DSNs merged into one, and maxSiblingRows that of the rows that are
@@ -50,14 +50,14 @@ func mergeKeyOf(m *state.Message) mergeKey {
 
 // gatherDSNs parks a mergeable DSN until its siblings are ready, or merges them. It reports whether m should
 // be sent now, unchanged.
-func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *office.Leader, m *state.Message) bool {
+func (d *Deliverer) gatherDSNs(ctx context.Context, key activequeue.Key, q *leader.Leader, m *state.Message) bool {
 	if !isMergeableDSN(m) {
 		return true
 	}
 	age := q.Now().Sub(m.At)
-	delay := min(max(mergeDelay, age/mergeBackoff), worker.ReportWait)
-	if age < worker.ReportWait && d.isBeingTried(q, m.Accepted.Cause) {
-		d.window.Park(key, nil, d.o.Now().Add(min(delay, worker.ReportWait-age)))
+	delay := min(max(mergeDelay, age/mergeBackoff), worker.DSNMergePeriod)
+	if age < worker.DSNMergePeriod && d.isBeingTried(q, m.Accepted.Cause) {
+		d.window.Park(key, nil, d.o.Now().Add(min(delay, worker.DSNMergePeriod-age)))
 		return false
 	}
 	others, first := d.youngerSiblings(q, key, m)
@@ -84,7 +84,7 @@ func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *office.Le
 	}
 	merged := d.mergeDSNs(ctx, q, append([]*state.Message{m}, others...))
 	for next := range d.siblingDSNs(q, key, m) { // the oldest one that is left has its turn
-		d.window.Park(windowKey(q, next.Accepted.ID), nil, d.o.Now())
+		d.window.Park(activeQueueKey(q, next.Accepted.ID), nil, d.o.Now())
 		break
 	}
 	return !merged
@@ -98,7 +98,7 @@ type triedMessage struct {
 
 // isBeingTried reports whether the message has, or has just had, a recipient that is in flight or due. The DSNs of a
 // mailing that are checked together share one reading of its status.
-func (d *Deliverer) isBeingTried(q *office.Leader, id mail.MessageID) bool {
+func (d *Deliverer) isBeingTried(q *leader.Leader, id mail.MessageID) bool {
 	now := d.o.Now()
 	if last := d.lastTried.Load(); last != nil && last.id == id && now.Sub(last.at).Abs() < mergeDelay/2 {
 		return true
@@ -117,7 +117,7 @@ func isMergeableDSN(m *state.Message) bool {
 }
 
 // youngerSiblings returns the DSNs to merge into m. first is false if an older one exists, which performs the merge.
-func (d *Deliverer) youngerSiblings(q *office.Leader, key window.Key, m *state.Message) (others []*state.Message, first bool) {
+func (d *Deliverer) youngerSiblings(q *leader.Leader, key activequeue.Key, m *state.Message) (others []*state.Message, first bool) {
 	for other := range d.siblingDSNs(q, key, m) {
 		if other.Accepted.ID < key.ID {
 			return nil, false
@@ -131,15 +131,15 @@ func (d *Deliverer) youngerSiblings(q *office.Leader, key window.Key, m *state.M
 }
 
 // siblingDSNs yields the other waiting DSNs about the same message and to the same address, by period and ID.
-func (d *Deliverer) siblingDSNs(q *office.Leader, key window.Key, m *state.Message) iter.Seq[*state.Message] {
+func (d *Deliverer) siblingDSNs(q *leader.Leader, key activequeue.Key, m *state.Message) iter.Seq[*state.Message] {
 	return func(yield func(*state.Message) bool) {
 		now := q.Now()
-		for due := m.Accepted.Due.Add(-worker.ReportWait); !due.After(now); due = due.Add(worker.ReportWait) {
+		for due := m.Accepted.Due.Add(-worker.DSNMergePeriod); !due.After(now); due = due.Add(worker.DSNMergePeriod) {
 			for id := range dueExactlyAt(q, due) {
 				if id == key.ID {
 					continue
 				}
-				if jobs, _ := d.window.Locate(windowKey(q, id)); len(jobs) > 0 {
+				if jobs, _ := d.window.Locate(activeQueueKey(q, id)); len(jobs) > 0 {
 					continue // already being delivered
 				}
 				other, ok := q.Message(id)
@@ -152,7 +152,7 @@ func (d *Deliverer) siblingDSNs(q *office.Leader, key window.Key, m *state.Messa
 }
 
 // dueExactlyAt yields up to maxSiblingRows messages that are due in the given millisecond.
-func dueExactlyAt(q *office.Leader, due time.Time) iter.Seq[mail.MessageID] {
+func dueExactlyAt(q *leader.Leader, due time.Time) iter.Seq[mail.MessageID] {
 	return func(yield func(mail.MessageID) bool) {
 		after := state.DueRow{Due: due, ID: "0"}
 		for range maxSiblingRows / siblingPage {
@@ -172,7 +172,7 @@ func dueExactlyAt(q *office.Leader, due time.Time) iter.Seq[mail.MessageID] {
 
 // mergeDSNs replaces the DSNs with a single merged one. It returns false if they cannot be merged and must be
 // sent separately.
-func (d *Deliverer) mergeDSNs(ctx context.Context, q *office.Leader, reports []*state.Message) bool {
+func (d *Deliverer) mergeDSNs(ctx context.Context, q *leader.Leader, reports []*state.Message) bool {
 	first := &reports[0].Accepted
 	slices.SortFunc(reports[1:], func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
 	accepted, at, ok := q.Acceptance(first.Cause)
@@ -200,7 +200,7 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *office.Leader, reports []*
 	end := func(r *state.Message, joint *event.Accepted) queue.Outcome {
 		cause := "merged into a single DSN for " + string(first.Cause)
 		// For the first DSN, the queue replaces MergedInto with the ID of joint.
-		removed := &event.Removed{By: thaw.Holder, Why: cause, MergedInto: first.ID}
+		removed := &event.Removed{By: outcome.Holder, Why: cause, MergedInto: first.ID}
 		return queue.Outcome{ID: r.Accepted.ID, Events: []event.Event{removed}, Report: joint}
 	}
 	replaced, err := d.o.Queue.Replace(d.records, end(reports[0], joint))
@@ -219,11 +219,11 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *office.Leader, reports []*
 }
 
 // readDSNContent reads the content of a DSN, which always fits in one event.
-func readDSNContent(q *office.Leader, a *event.Accepted) ([]byte, error) {
+func readDSNContent(q *leader.Leader, a *event.Accepted) ([]byte, error) {
 	r, err := q.Open(a)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = r.Close() }()
-	return io.ReadAll(io.LimitReader(r, event.MaxPart))
+	return io.ReadAll(io.LimitReader(r, event.MaxPartBytes))
 }

@@ -11,14 +11,13 @@ import (
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/system/hopname"
+	"quorumta/internal/netutil"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // locator finds the next hops that queued recipients wait for, by running the routers. It needs no leadership, and
@@ -45,17 +44,17 @@ func (d *Deliverer) newLocator() *locator {
 func (d *Deliverer) Locator() query.Locator { return d.newLocator().locate }
 
 // locate implements query.Locator.
-func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.Wait) {
+func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.RecipientWait) {
 	if m.Held || m.Suspended || m.Accepted.NotBefore().After(l.o.Queue.Time()) {
 		return nil
 	}
-	fields := recipient.Header(replicaOpener{l.o.Queue}, &m.Accepted)
+	fields := recipient.HeaderLoader(replicaOpener{l.o.Queue}, &m.Accepted)
 	for i := range m.Recipients {
-		if phase := m.Recipients[i].Phase; phase != roster.Pending && phase != roster.InFlight {
+		if phase := m.Recipients[i].Phase; phase != state.Pending && phase != state.InFlight {
 			continue
 		}
-		w := query.Wait{Recipient: uint32(i)}
-		q := recipient.Request(m, w.Recipient, fields)
+		w := query.RecipientWait{Recipient: uint32(i)}
+		q := recipient.RoutingRequest(m, w.Recipient, fields)
 		q.Hosts = l.suspensions.Hosts(m, w.Recipient)
 		at := l.router.Locate(ctx, q)
 		w.Hops = at.Hops
@@ -102,7 +101,7 @@ func (l *locator) locateByMX(ctx context.Context, router string, q route.Request
 		if ctx.Err() != nil {
 			return nil, true
 		}
-		hop = hopname.Of(d.Target.Key)
+		hop = netutil.NextHopKey(d.Target.Key)
 		if d.IsUnresolved() || lookupCtx.Err() != nil {
 			hop = unknownHop // cached, so that a slow domain does not use up the time of every scan
 		}
@@ -130,7 +129,7 @@ func (l *locator) suspensionOf(hop string) string {
 	if l.sitesByHop == nil {
 		l.sitesByHop = map[string][]*site.Site{}
 		for _, s := range l.sites.All() {
-			key := hopname.Of(s.Key())
+			key := netutil.NextHopKey(s.Key())
 			l.sitesByHop[key] = append(l.sitesByHop[key], s)
 		}
 	}
@@ -160,7 +159,7 @@ func (d *Deliverer) SuspendedHops() (all, blocking []string) {
 	}
 	for _, s := range d.sites.All() { // the hosts may come from a table or a routing override
 		if s.HasConfiguredHosts() {
-			all = append(all, hopname.Of(s.Key()))
+			all = append(all, netutil.NextHopKey(s.Key()))
 		}
 	}
 	all = slices.DeleteFunc(all, func(hop string) bool { return l.suspensionOf(hop) == "" })

@@ -17,10 +17,10 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/dns"
+	"quorumta/dns"
 	"quorumta/queue"
 	"quorumta/queue/query"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -58,7 +58,7 @@ func (h *testNode) expectWaiting(want map[string]int) {
 
 // waitingFor returns the selection of the mail that waits for a next hop.
 func (h *testNode) waitingFor(hop string) query.Selection {
-	q, err := words.Parse(fmt.Sprintf("hop:%q", hop), time.Now())
+	q, err := syntax.Parse(fmt.Sprintf("hop:%q", hop), time.Now())
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -195,7 +195,7 @@ func TestOnlyAForgottenSuspensionIsReported(t *testing.T) {
 				h, dueAge := openWithDueAge(t)
 				h.routeAllToHop()
 				h.rules(func(r *Rules) { r.Retry = every(t, time.Minute, lifetime) })
-				note := state.Note{Key: suspension.Key(subject, name), By: "op"}
+				note := state.Entry{Key: suspension.Key(subject, name), By: "op"}
 				if lasts > 0 {
 					note.Until = time.Now().Add(lasts)
 				}

@@ -11,7 +11,7 @@ import (
 
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // Recipients that a host defers, and only those, are tried at the next host at once (RFC 5321, section 5.1).

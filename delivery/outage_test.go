@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/dns"
-	"quorumta/internal/test/testenv"
+	"quorumta/dns"
+	"quorumta/internal/testenv"
 )
 
 // hostFailure is the kind of failure that affects many domains.
@@ -60,9 +60,9 @@ func (o *outage) LookupHost(ctx context.Context, name string) ([]netip.Addr, dns
 }
 
 // LookupNamed implements route.Resolver.
-func (o *outage) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+func (o *outage) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := o.LookupHost(ctx, name)
-	return dns.Named{Name: name, Addrs: addrs}, err
+	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
 
 func (o *outage) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {

@@ -16,13 +16,10 @@ import (
 	msgauth "github.com/emersion/go-msgauth/dkim"
 
 	"quorumta/delivery/outgoing"
-	"quorumta/internal/policy"
-	"quorumta/internal/security/mailauth/canon"
-	"quorumta/internal/security/mailauth/dkim"
-	"quorumta/internal/security/mailauth/keyfile"
-	"quorumta/internal/security/mailauth/returnpath"
-	"quorumta/internal/security/mailauth/srs"
+	"quorumta/policy"
 	"quorumta/queue/event"
+	"quorumta/security/dkim"
+	"quorumta/security/returnpath"
 )
 
 // signing returns rules that DKIM-sign mail matching condition, and a function that verifies a signature and
@@ -46,18 +43,18 @@ func signing(t *testing.T, condition string) (*outgoing.Rules, func(content stri
 		t.Fatal(err)
 	}
 	s := outgoing.Signer{
-		Name: "test", Keys: keyfile.New(dkim.ParseKey, time.Now, func(string, error) {}),
-		Canon: canon.Pair{Header: canon.Relaxed, Body: canon.Relaxed}, Oversign: dkim.DefaultOversign(),
+		Name: "test", Keys: dkim.NewKeyFileCache(dkim.ParseKey, time.Now, func(string, error) {}),
+		Canon: dkim.CanonPair{Header: dkim.Relaxed, Body: dkim.Relaxed}, Oversign: dkim.DefaultOversign(),
 	}
 	text := func(expr string) *policy.Text {
-		text, err := env.Text(expr, outgoing.Groups()...)
+		text, err := env.Text(expr, outgoing.SignerVariableGroups()...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return text
 	}
 	s.Selector, s.Key = text(`"s"`), text(`"`+path+`"`)
-	if s.If, err = env.Condition(condition, outgoing.Groups()...); err != nil {
+	if s.If, err = env.Condition(condition, outgoing.SignerVariableGroups()...); err != nil {
 		t.Fatal(err)
 	}
 	record := "v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(public)
@@ -144,7 +141,7 @@ func TestMissingSigningKeyDefersMessage(t *testing.T) {
 func TestReturnPaths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `from.domain == "sender.example"`)
-		rewriter := &srs.Rewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='}
+		rewriter := &returnpath.SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='}
 		rules.Returns = &returnpath.Rules{SRS: rewriter}
 		h := open(t, func(o *Options) { o.Outgoing = rules })
 		env, err := policy.NewEnv(nil, nil)

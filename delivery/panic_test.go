@@ -12,7 +12,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
-	"quorumta/internal/dns"
+	"quorumta/dns"
 )
 
 // trap is a transport that panics a given number of times, before or after the fencing check. Its results omit

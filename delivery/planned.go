@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
-	"quorumta/delivery/window"
 	"quorumta/mail"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -20,18 +20,18 @@ const (
 	maxPlannedWait = 4 * time.Hour
 	// maxCheckedRows limits the due messages of a shard, oldest first, that are checked for a forgotten suspension.
 	maxCheckedRows = 20_000
-	// forgottenGrace bridges the time in which parked messages are routed again.
-	forgottenGrace = 45 * time.Second
+	// overdueSuspensionGrace bridges the time in which parked messages are routed again.
+	overdueSuspensionGrace = 45 * time.Second
 )
 
-// windowKey returns the key of a message in the active queue.
-func windowKey(q *office.Leader, id mail.MessageID) window.Key {
-	return window.Key{Office: window.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id}
+// activeQueueKey returns the key of a message in the active queue.
+func activeQueueKey(q *leader.Leader, id mail.MessageID) activequeue.Key {
+	return activequeue.Key{Office: activequeue.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id}
 }
 
 // IsPlanned implements queue.Dispatcher.
-func (d *Deliverer) IsPlanned(q *office.Leader, id mail.MessageID, overdue time.Duration) bool {
-	key := windowKey(q, id)
+func (d *Deliverer) IsPlanned(q *leader.Leader, id mail.MessageID, overdue time.Duration) bool {
+	key := activeQueueKey(q, id)
 	if d.window.Parked(key).Suspension != "" {
 		return true
 	}
@@ -46,8 +46,8 @@ func (d *Deliverer) IsPlanned(q *office.Leader, id mail.MessageID, overdue time.
 }
 
 // parking describes why recipient n and all other due recipients are suspended.
-func (p *preparation) parking(n uint32) *window.Parking {
-	x := &window.Parking{Site: p.by, Suspension: p.suspensions.SuspendedBy(p.m, n, nil)}
+func (p *preparation) parking(n uint32) *activequeue.Parking {
+	x := &activequeue.Parking{Site: p.by, Suspension: p.suspensions.SuspendedBy(p.m, n, nil)}
 	if x.Suspension == "" && p.by != nil {
 		x.Suspension = p.suspensions.OfSite(p.by)
 	}
@@ -72,38 +72,38 @@ func (p *preparation) parking(n uint32) *window.Parking {
 	return x
 }
 
-// forgottenSuspensions remembers the suspensions that have delayed mail for too long. It is safe for concurrent use.
-type forgottenSuspensions struct {
+// overdueSuspensionSet remembers the suspensions that have delayed mail for too long. It is safe for concurrent use.
+type overdueSuspensionSet struct {
 	mu    sync.Mutex
-	byKey map[string]forgottenSuspension
+	byKey map[string]overdueSuspension
 }
 
-// forgottenSuspension records since when a suspension has been too long, and when that was last observed.
-type forgottenSuspension struct{ since, observed time.Time }
+// overdueSuspension records since when a suspension has been too long, and when that was last observed.
+type overdueSuspension struct{ since, observed time.Time }
 
 // forgotten returns for how long each suspension has been delaying mail too long, by its subject and name. It reads only
 // the due index.
 func (d *Deliverer) forgotten() map[string]time.Duration {
-	found := map[string]forgottenSuspension{}
+	found := map[string]overdueSuspension{}
 	now := d.o.Queue.Time()
 	for _, q := range d.leaders.all() {
 		if !d.suspensions.HasSuspensions() {
 			break
 		}
 		for _, row := range q.Due(state.DueRow{}, q.Now(), maxCheckedRows) {
-			x := d.window.Parked(windowKey(q, row.ID))
+			x := d.window.Parked(activeQueueKey(q, row.ID))
 			if _, known := found[x.Suspension]; !known && !x.Forgotten.IsZero() && now.After(x.Forgotten) {
-				found[x.Suspension] = forgottenSuspension{since: x.Forgotten, observed: now}
+				found[x.Suspension] = overdueSuspension{since: x.Forgotten, observed: now}
 			}
 		}
 	}
 	f := &d.forgottenCache
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.byKey, func(key string, old forgottenSuspension) bool {
+	maps.DeleteFunc(f.byKey, func(key string, old overdueSuspension) bool {
 		_, current := found[key]
 		_, exists := d.o.Queue.LookupNote(key)
-		return current || !exists || now.Sub(old.observed) > forgottenGrace
+		return current || !exists || now.Sub(old.observed) > overdueSuspensionGrace
 	})
 	maps.Copy(found, f.byKey)
 	f.byKey = found

@@ -23,9 +23,9 @@ import (
 	wire "github.com/miekg/dns"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/policy"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue"
 	"quorumta/queue/intake"
 	"quorumta/queue/query"
@@ -169,7 +169,7 @@ func TestDeliveryIsNoWorseThanPostfix(t *testing.T) {
 		all = append(all, generateDestination(*firstDestination+i))
 	}
 	serveZones(t, all)
-	cert, err := tls.LoadX509KeyPair(smtptest.Pair(t, "mx.example"))
+	cert, err := tls.LoadX509KeyPair(smtptest.WriteKeyPair(t, "mx.example"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -247,9 +247,9 @@ func inOwnNetwork(t *testing.T) bool {
 	if os.Getenv(variable) != "" {
 		return true
 	}
-	testenv.Program(t, "postfix", "postfix")
-	testenv.Program(t, "iproute2", "ip")
-	testenv.Root(t, "creates network and mount namespaces")
+	testenv.RequireProgram(t, "postfix", "postfix")
+	testenv.RequireProgram(t, "iproute2", "ip")
+	testenv.RequireRoot(t, "creates network and mount namespaces")
 	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "--net", "/bin/sh", "-c", ownNetwork, filepath.Join(t.TempDir(), "resolv.conf"), os.Args[0],
 		"-test.run=^"+t.Name()+"$", "-test.v", fmt.Sprint("-destinations=", *destinations), fmt.Sprint("-first-destination=", *firstDestination))
 	cmd.Env = append(os.Environ(), variable+"=1")
@@ -308,16 +308,16 @@ func serveZones(t *testing.T, all []*destination) {
 // postfixMTA is Postfix with its default delivery settings, except that it tries IPv6 first as we do.
 type postfixMTA struct {
 	*testing.T
-	*smtptest.Server
+	*smtptest.ExternalServer
 	dir string
 	all []*destination
 }
 
 // startPostfix starts a Postfix that delivers to port.
 func startPostfix(t *testing.T, port int, all []*destination) *postfixMTA {
-	s := smtptest.Postfix(t, "", "disable_dns_lookups = no", "inet_protocols = all", "smtp_address_preference = ipv6",
+	s := smtptest.StartPostfix(t, "", "disable_dns_lookups = no", "inet_protocols = all", "smtp_address_preference = ipv6",
 		fmt.Sprint("smtp_tcp_port = ", port), "queue_run_delay = 1h", "in_flow_delay = 0", "default_process_limit = 8")
-	return &postfixMTA{T: t, Server: s, dir: filepath.Dir(filepath.Dir(s.Config)), all: all}
+	return &postfixMTA{T: t, ExternalServer: s, dir: filepath.Dir(filepath.Dir(s.Config)), all: all}
 }
 
 var (

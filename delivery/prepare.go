@@ -8,28 +8,27 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/sorting"
-	"quorumta/delivery/window"
-	"quorumta/internal/system/hopname"
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
+	"quorumta/internal/netutil"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
 // preparation takes the due recipients of one message through routing and into the per-destination queues.
 type preparation struct {
 	*Deliverer
-	key window.Key
+	key activequeue.Key
 	// leader is the shard's active leader. It is nil if leadership ended during routing.
-	leader *office.Leader
+	leader *leader.Leader
 	// m is the message, and read is the local time at which it was read.
 	m    *state.Message
 	read time.Time
@@ -41,7 +40,7 @@ type preparation struct {
 	suspended int
 	by        *site.Site
 	// suspicion says whether the message may have crashed other processes.
-	suspicion office.Suspicion
+	suspicion leader.Suspicion
 	// session is set if this node prepares the message as a helper. leader is then only a follower.
 	session *delegation.Session
 	// span is the span of the routing.
@@ -50,9 +49,9 @@ type preparation struct {
 
 // prepare routes the due recipients of m and creates their jobs. It reports whether the message must be routed
 // again at once. If routing panics, the recipients are deferred.
-func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Message, due []uint32, read time.Time) (again bool) {
+func (d *Deliverer) prepare(ctx context.Context, key activequeue.Key, m *state.Message, due []uint32, read time.Time) (again bool) {
 	defer func() {
-		err := panics.Report(d.o.Log, "routing of "+string(key.ID), recover())
+		err := goroutine.ReportPanic(d.o.Log, "routing of "+string(key.ID), recover())
 		q := d.leaders.get(key.Office)
 		if err == nil || q == nil {
 			return
@@ -116,15 +115,15 @@ func (p *preparation) restoreRelease(ctx context.Context, release time.Time) {
 }
 
 // routeAll routes the given recipients of m and groups them by destination.
-func (d *Deliverer) routeAll(ctx context.Context, leader recipient.Opener, m *state.Message, recipients []uint32) sorting.Result {
+func (d *Deliverer) routeAll(ctx context.Context, leader recipient.Opener, m *state.Message, recipients []uint32) recipient.RoutingResult {
 	r := d.rules.Load()
-	rules := sorting.Rules{Router: r.Router, TLS: r.TLS, Forwards: r.Outgoing.Forwards(), Vars: r.Vars, Hosts: d.suspensions.Hosts, Leaving: d.sites.Assign}
+	rules := recipient.RoutingRules{Router: r.Router, TLS: r.TLS, Forwards: r.Outgoing.Forwards(), Vars: r.Vars, Hosts: d.suspensions.Hosts, Leaving: d.sites.Assign}
 	return rules.Sort(ctx, leader, m, recipients)
 }
 
 // recordUnrouted commits the outcome of recipients that routing has failed or deferred, unless other nodes must be
 // asked first.
-func (p *preparation) recordUnrouted(ended []sorting.Unrouted) {
+func (p *preparation) recordUnrouted(ended []recipient.Unrouted) {
 	for _, e := range ended {
 		// Split the recipients so that each DSN stays small enough to send.
 		for part := range slices.Chunk(e.List, p.o.Limits.Recipients) {
@@ -138,7 +137,7 @@ func (p *preparation) recordUnrouted(ended []sorting.Unrouted) {
 }
 
 // unroutedVerdicts returns the verdicts for recipients that routing has failed or deferred.
-func unroutedVerdicts(list []sorting.RoutedRecipient) []outcome.Verdict {
+func unroutedVerdicts(list []recipient.Routed) []outcome.Verdict {
 	verdicts := make([]outcome.Verdict, len(list))
 	for i := range list {
 		x := &list[i].Decision
@@ -152,7 +151,7 @@ func unroutedVerdicts(list []sorting.RoutedRecipient) []outcome.Verdict {
 }
 
 // expand commits alias expansions within a trace span and reports whether the message should be routed again.
-func (p *preparation) expand(ctx context.Context, list []sorting.RoutedRecipient) (again bool) {
+func (p *preparation) expand(ctx context.Context, list []recipient.Routed) (again bool) {
 	if len(list) == 0 {
 		return false
 	}
@@ -168,7 +167,7 @@ const mailingThreshold = 4
 
 // makeJobs adds the recipients of g to their destination's queue, unless the destination is suspended or known
 // to be failing.
-func (p *preparation) makeJobs(g *sorting.Group) {
+func (p *preparation) makeJobs(g *recipient.Group) {
 	upstreams := p.chooseUpstream(g, p.m)
 	s := p.siteOf(*g, p.m)
 	if p.suspensions.IsSuspended(s) {
@@ -197,7 +196,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		}
 	}
 	if len(p.m.Recipients) <= p.o.Limits.Recipients { // waiting jobs must not keep large messages in memory
-		job.Plan = &window.Plan{Message: p.m, Target: g.Target, Router: g.Router, At: p.read}
+		job.Plan = &activequeue.Plan{Message: p.m, Target: g.Target, Router: g.Router, At: p.read}
 	}
 	if !g.Handling.IsZero() {
 		job.Handling = &g.Handling
@@ -222,7 +221,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 
 // recordIfWaiting reports the recipients of g as deferred if their MX hosts are failing. They may not be tried for a
 // long time.
-func (p *preparation) recordIfWaiting(g *sorting.Group, s *site.Site) {
+func (p *preparation) recordIfWaiting(g *recipient.Group, s *site.Site) {
 	if cause, failing := s.Failing(); failing && !g.Target.Named {
 		a := p.newAttempt()
 		a.SetRoute(g.Router, g.Target, nil)
@@ -231,11 +230,11 @@ func (p *preparation) recordIfWaiting(g *sorting.Group, s *site.Site) {
 }
 
 // newJob returns a job for the message, without recipients.
-func (p *preparation) newJob() window.Job {
+func (p *preparation) newJob() activequeue.Job {
 	a := &p.m.Accepted
-	job := window.Job{
+	job := activequeue.Job{
 		Key: p.key, Application: a.Owner(), Sender: a.Envelope.From.String(), Priority: a.Envelope.Priority, Accepted: p.m.At,
-		Deadline: p.deadline, Routed: window.Routed{Span: p.span, At: time.Now()}, Suspicion: p.suspicion, SizeBytes: a.Size,
+		Deadline: p.deadline, Routed: activequeue.Routed{Span: p.span, At: time.Now()}, Suspicion: p.suspicion, SizeBytes: a.Size,
 	}
 	if p.session != nil {
 		job.Session = p.session
@@ -245,12 +244,12 @@ func (p *preparation) newJob() window.Job {
 
 // siteOf returns the destination of a group of recipients. New mail does not inherit an outage for which no mail has
 // been waiting.
-func (d *Deliverer) siteOf(g sorting.Group, m *state.Message) *site.Site {
+func (d *Deliverer) siteOf(g recipient.Group, m *state.Message) *site.Site {
 	first := &m.Recipients[g.Recipients[0]]
 	origin := site.Origin{Router: g.Router, Domain: first.Address.Domain}
 	s := d.sites.Site(g.Target, origin)
 	if !g.Target.Named {
-		d.mxHops.set(origin, hopname.Of(g.Target.Key), d.o.Now())
+		d.mxHops.set(origin, netutil.NextHopKey(g.Target.Key), d.o.Now())
 	}
 	if first.Tries == 0 {
 		s.ExpireOutage(func() bool { return !d.isRetryScheduled(g.Target) && d.Stale(s) })

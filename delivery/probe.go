@@ -6,17 +6,15 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/failures"
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
-	"quorumta/delivery/sorting"
-	"quorumta/delivery/waiting"
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 const (
@@ -56,9 +54,9 @@ var probeIntervals = map[probeFailure][2]time.Duration{
 // PutOff implements worker.Dispatcher. It registers the host or domain that recipient n is waiting for, so
 // that it is probed.
 func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool) {
-	cause, ok := causeOf(&roster.Recipient{Recipient: m.Recipients[n].Recipient, Phase: roster.Pending, Error: kind, Host: host})
+	cause, ok := causeOf(&state.Recipient{Recipient: m.Recipients[n].Recipient, Phase: state.Pending, Error: kind, Host: host})
 	if ok {
-		d.failures.waiting.Add(cause, waiting.Example{ID: m.Accepted.ID, Recipient: n}, tried, d.o.Now())
+		d.failures.waiting.Add(cause, SampleRecipient{ID: m.Accepted.ID, Recipient: n}, tried, d.o.Now())
 		d.failures.recentArrivals.add(m.Accepted.ID, m.At, d.o.Now())
 	}
 }
@@ -66,12 +64,12 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 // surveyLoop collects the causes that the shard's deferred mail is waiting for, until ctx is canceled. It runs
 // when leadership begins and after operator actions, because a host may have recovered while a message was
 // held.
-func (d *Deliverer) surveyLoop(ctx context.Context, q *office.Leader) {
+func (d *Deliverer) surveyLoop(ctx context.Context, q *leader.Leader) {
 	for first := true; ctx.Err() == nil; first = false {
 		start := d.o.Now()
 		d.findCauses(ctx, q, first)
 		d.adoptRefused(ctx, q)
-		pause(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
+		sleepOrWake(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
 		select {
 		case <-ctx.Done():
 		case <-q.OperatorChanges():
@@ -81,7 +79,7 @@ func (d *Deliverer) surveyLoop(ctx context.Context, q *office.Leader) {
 
 // findCauses registers the cause that each deferred recipient is waiting for. If learn is set, it also marks
 // the host as failing.
-func (d *Deliverer) findCauses(ctx context.Context, q *office.Leader, learn bool) {
+func (d *Deliverer) findCauses(ctx context.Context, q *leader.Leader, learn bool) {
 	forEachDeferred(ctx, q, func(m *state.Message) {
 		for i := range m.Recipients {
 			r := &m.Recipients[i]
@@ -89,7 +87,7 @@ func (d *Deliverer) findCauses(ctx context.Context, q *office.Leader, learn bool
 			if !ok {
 				continue
 			}
-			d.failures.waiting.Add(cause, waiting.Example{ID: m.Accepted.ID, Recipient: uint32(i)}, false, d.o.Now())
+			d.failures.waiting.Add(cause, SampleRecipient{ID: m.Accepted.ID, Recipient: uint32(i)}, false, d.o.Now())
 			if learn && cause.Host != "" {
 				d.failures.RecordFailingSince(cause.Host, r.FirstFailed, r.Error, r.Reply)
 			}
@@ -97,7 +95,7 @@ func (d *Deliverer) findCauses(ctx context.Context, q *office.Leader, learn bool
 	})
 }
 
-// Schedule adds a task to the node's probe scheduler, as waiting.List.Schedule does. Tasks run only during Run.
+// Schedule adds a task to the node's probe scheduler, as ProbeScheduler.Schedule does. Tasks run only during Run.
 func (d *Deliverer) Schedule(name string, after time.Duration, run func(context.Context) (again time.Duration)) {
 	d.failures.waiting.Schedule(name, d.o.Now().Add(after), run)
 }
@@ -113,17 +111,17 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 			slots <- struct{}{}
 			d.recorders.Go(func() {
 				defer func() {
-					if err := panics.Report(d.o.Log, "probing the next hop of "+string(due.ID), recover()); err != nil {
-						d.scheduleProbe(due.Cause, hostThirdParty)
+					if err := goroutine.ReportPanic(d.o.Log, "probing the next hop of "+string(due.ID), recover()); err != nil {
+						d.scheduleProbe(due.WaitCause, hostThirdParty)
 					}
 					<-slots
 				}()
 				d.probe(ctx, due)
 			})
 		}
-		pause(ctx, probePause, nil)
+		sleepOrWake(ctx, probePause, nil)
 		if len(slots) < maxConcurrentProbes {
-			pause(ctx, d.failures.waiting.UntilNextCheck(d.o.Now()), d.failures.waiting.Rescheduled())
+			sleepOrWake(ctx, d.failures.waiting.UntilNextCheck(d.o.Now()), d.failures.waiting.Rescheduled())
 		}
 	}
 }
@@ -131,13 +129,13 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 // startProbe runs a probe in the background.
 func (d *Deliverer) startProbe(ctx context.Context, run func(context.Context)) {
 	d.recorders.Go(func() {
-		defer func() { _ = panics.Report(d.o.Log, "probing a next hop", recover()) }()
+		defer func() { _ = goroutine.ReportPanic(d.o.Log, "probing a next hop", recover()) }()
 		run(ctx)
 	})
 }
 
-// pause sleeps for d, or until wake receives a value or ctx is canceled.
-func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+// sleepOrWake sleeps for d, or until wake receives a value or ctx is canceled.
+func sleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -149,35 +147,35 @@ func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 
 // probe checks whether a cause has cleared by routing its example recipient again and, where appropriate,
 // connecting. The recipient may now route to a different host or address.
-func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
+func (d *Deliverer) probe(ctx context.Context, due DueProbe) {
 	q := d.leaderOf(due.ID)
 	var m *state.Message
 	if q != nil {
 		m, _ = d.workers.Read(q, due.ID, []uint32{due.Recipient})
 	}
-	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != roster.Pending {
+	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
 		d.failures.waiting.Remove(due)
 		return
 	}
 	all := d.routeAll(ctx, q, m, []uint32{due.Recipient})
 	switch {
 	case len(all.Ended) > 0 && all.Ended[0].List[0].Decision.Kind != route.Fail:
-		d.scheduleProbe(due.Cause, noRoute)
+		d.scheduleProbe(due.WaitCause, noRoute)
 		if x := &all.Ended[0].List[0].Decision; x.DependsOnNode() && !d.rules.Load().Router.UsesMX(x.Router) {
 			d.retryWithHelpers(ctx, q, due, routingCause(m, due.Recipient))
 		}
 		return
 	case len(all.Groups) == 0: // the recipient now fails permanently or is expanded
-		d.markRecovered(due.Cause)
+		d.markRecovered(due.WaitCause)
 		return
 	}
 	g := all.Groups[0]
 	moved := due.Host == "" || !slices.ContainsFunc(g.Target.Hosts, func(h route.Host) bool { return strings.EqualFold(h.Name, due.Host) })
 	if !g.Target.Named && !due.Asked {
 		if moved {
-			d.markRecovered(due.Cause)
+			d.markRecovered(due.WaitCause)
 		} else {
-			d.scheduleProbe(due.Cause, hostThirdParty)
+			d.scheduleProbe(due.WaitCause, hostThirdParty)
 		}
 		return
 	}
@@ -188,7 +186,7 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 }
 
 // probeSites connects to the destinations of g until one accepts a session, and updates the cause accordingly.
-func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.Group, m *state.Message) {
+func (d *Deliverer) probeSites(ctx context.Context, due DueProbe, g recipient.Group, m *state.Message) {
 	probed := false
 	cause := hostDown
 	var paced []time.Duration
@@ -201,7 +199,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 		reachable, failure := s.Probe(ctx)
 		if reachable {
 			d.RecordReachable(g.Target.Hosts)
-			d.markRecovered(due.Cause)
+			d.markRecovered(due.WaitCause)
 			return
 		}
 		s.RecordWaiting(m, due.Recipient)
@@ -217,10 +215,10 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 		return
 	}
 	if len(paced) == len(g.Targets()) {
-		d.failures.waiting.MarkBlocked(due.Cause, slices.Min(paced), slices.Min(paced), d.o.Now())
+		d.failures.waiting.MarkBlocked(due.WaitCause, slices.Min(paced), slices.Min(paced), d.o.Now())
 		return
 	}
-	d.scheduleProbe(due.Cause, cause)
+	d.scheduleProbe(due.WaitCause, cause)
 }
 
 // RecordReachable records that one of the hosts of a destination has accepted a session outside a delivery. Their mail
@@ -233,12 +231,12 @@ func (d *Deliverer) RecordReachable(hosts []route.Host) {
 }
 
 // scheduleProbe schedules the next probe of a cause that persists.
-func (d *Deliverer) scheduleProbe(c waiting.Cause, cause probeFailure) {
+func (d *Deliverer) scheduleProbe(c WaitCause, cause probeFailure) {
 	d.failures.waiting.MarkBlocked(c, probeIntervals[cause][0], probeIntervals[cause][1], d.o.Now())
 }
 
 // markRecovered records that a cause has cleared and schedules a flush of the mail waiting for it.
-func (d *Deliverer) markRecovered(c waiting.Cause) {
+func (d *Deliverer) markRecovered(c WaitCause) {
 	d.failures.waiting.MarkResolved(c, d.o.Now())
 	name := c.Host
 	if name == "" {

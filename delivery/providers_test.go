@@ -16,10 +16,9 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
-	"quorumta/delivery/warmup"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 )
 
 // In these tests each domain is its own mail host, and nothing leaves the process.
@@ -199,7 +198,7 @@ type pooled struct {
 	rejection string
 }
 
-func openPooled(t *testing.T, plan *warmup.Plan, hosts ...string) *pooled {
+func openPooled(t *testing.T, plan *limit.WarmUpPlan, hosts ...string) *pooled {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -257,7 +256,7 @@ func TestAListedAddressIsAvoided(t *testing.T) {
 
 func TestANewAddressIsWarmedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPooled(t, &warmup.Plan{FirstDay: 4, Growth: 2, Until: 32}, gmail, yahoo, "sender.example")
+		p := openPooled(t, &limit.WarmUpPlan{FirstDay: 4, Growth: 2, Until: 32}, gmail, yahoo, "sender.example")
 		expect := func(desc, host string, n, want int) {
 			t.Helper()
 			if old, got := p.send(n, host, ""); got != want || old != n-want {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/delivery/window"
+	"quorumta/delivery/activequeue"
 	"quorumta/mail"
 )
 
@@ -27,7 +27,7 @@ type arrival struct {
 
 // add records a message that has just been deferred, if it is recent enough.
 func (l *recentArrivals) add(id mail.MessageID, accepted, now time.Time) {
-	if now.Sub(accepted) >= window.RecoveryDetectionDelay {
+	if now.Sub(accepted) >= activequeue.RecoveryDetectionDelay {
 		return
 	}
 	l.mu.Lock()
@@ -48,7 +48,7 @@ func (l *recentArrivals) all(now time.Time) []arrival {
 
 // trimLocked drops expired entries from the front of the list.
 func (l *recentArrivals) trimLocked(now time.Time) {
-	for len(l.list) > 0 && now.Sub(l.list[0].accepted) >= window.RecoveryDetectionDelay {
+	for len(l.list) > 0 && now.Sub(l.list[0].accepted) >= activequeue.RecoveryDetectionDelay {
 		l.list = l.list[1:]
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/delivery/thaw"
-	"quorumta/internal/test/testenv"
+	"quorumta/delivery/outcome"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -33,7 +33,7 @@ func TestPerRecipientPolicyActions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := open(t, func(o *Options) {
-					o.Rules.Vars, o.Rules.Freeze = test.vars, thaw.Freeze{ThawAfter: time.Minute}
+					o.Rules.Vars, o.Rules.Freeze = test.vars, outcome.FreezeRules{ThawAfter: time.Minute}
 				})
 				a := h.remote("a.example")
 				withFolder := func(text string) mail.Handling { return mail.Handling{Vars: mail.Vars{{Name: "folder", Text: text}}} }
@@ -47,7 +47,7 @@ func TestPerRecipientPolicyActions(t *testing.T) {
 				}, "1@a.example", "2@a.example", "3@a.example", "4@a.example")
 				held := func() bool { m := h.message(id); return m.Held && m.HeldWhy == "held by rule ask" }
 				h.waitFor("only one is left, and held", held)
-				if err := h.Operate(t.Context(), queue.ActionHold, id, thaw.Holder, "damaged"); err != nil {
+				if err := h.Operate(t.Context(), queue.ActionHold, id, outcome.Holder, "damaged"); err != nil {
 					t.Fatal(err)
 				}
 				h.waitFor("the relay lets it go", held)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"quorumta/delivery/failures"
-	"quorumta/delivery/waiting"
 )
 
 // knownFailures combines the cluster's table of failing hosts with this node's state for detecting their
@@ -15,15 +14,15 @@ import (
 type knownFailures struct {
 	*failures.Table
 	recentFlushes
-	recovered recovered
+	recovered recoveredSites
 	// waiting lists the causes that mail in this node's shards is waiting for.
-	waiting        *waiting.List
+	waiting        *ProbeScheduler
 	recentArrivals recentArrivals
 }
 
-// recovered collects the destinations, as lists of host names, that have recovered but have not been flushed
+// recoveredSites collects the destinations, as lists of host names, that have recovered but have not been flushed
 // yet. After an outage there are thousands, and one scan of the queue serves them all.
-type recovered struct {
+type recoveredSites struct {
 	mu    sync.Mutex
 	sites [][]string
 	// nonEmpty is signaled when a destination is added.
@@ -31,7 +30,7 @@ type recovered struct {
 }
 
 // add queues a recovered destination for flushing and wakes flushRecovered.
-func (r *recovered) add(hosts []string) {
+func (r *recoveredSites) add(hosts []string) {
 	r.mu.Lock()
 	r.sites = append(r.sites, hosts)
 	r.mu.Unlock()
@@ -42,7 +41,7 @@ func (r *recovered) add(hosts []string) {
 }
 
 // take removes and returns all queued destinations.
-func (r *recovered) take() [][]string {
+func (r *recoveredSites) take() [][]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	sites := r.sites

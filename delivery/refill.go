@@ -3,7 +3,7 @@ package delivery
 import (
 	"context"
 
-	"quorumta/delivery/window"
+	"quorumta/delivery/activequeue"
 )
 
 // At each tick of dispatch, up to refillRows rows of the due index are read in each of refillGaps gaps.
@@ -31,19 +31,19 @@ func (d *Deliverer) startRefill(ctx context.Context) {
 		for _, g := range gaps {
 			d.refill(ctx, g)
 		}
-		pause(ctx, refillPauseFactor*d.o.Now().Sub(start), nil)
+		sleepOrWake(ctx, refillPauseFactor*d.o.Now().Sub(start), nil)
 	})
 }
 
 // refill routes the first messages in a gap.
-func (d *Deliverer) refill(ctx context.Context, g window.Gap) {
+func (d *Deliverer) refill(ctx context.Context, g activequeue.Gap) {
 	q := d.leaders.get(g.Leadership())
 	if q == nil {
 		return
 	}
 	rows := q.Due(g.After, g.Until, refillRows)
 	for _, row := range rows {
-		d.routeNew(ctx, window.Key{Office: g.Leadership(), ID: row.ID})
+		d.routeNew(ctx, activequeue.Key{Office: g.Leadership(), ID: row.ID})
 	}
 	if len(rows) == refillRows {
 		g.After = rows[len(rows)-1]

@@ -8,7 +8,7 @@ import (
 
 	"quorumta/delivery/explain"
 	"quorumta/delivery/retry"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue/intake"
 )
 

@@ -14,11 +14,11 @@ import (
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc"
-	"quorumta/internal/test/sim"
-	"quorumta/internal/test/testenv"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/internal/testenv"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/test/sim"
 )
 
 // replicas is a cluster of three nodes with one shard. Each node has its own resolver and its own view of the remote
@@ -70,7 +70,7 @@ func openReplicatedQueues(t *testing.T, queueOptions queue.Options, change func(
 	for _, name := range names {
 		node, err := cluster.Open(cluster.Options{
 			Name: name, Listen: members[name], Members: members, FirstStart: &cluster.FirstStart{Initial: names}, ClusterID: "c1", Shards: 1,
-			Level: event.Newest, Dir: "data", FS: vfs.NewMem(), Network: c.network.Host(name), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler),
+			Level: event.NewestVersion, Dir: "data", FS: vfs.NewMem(), Network: c.network.Host(name), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -83,7 +83,7 @@ func openReplicatedQueues(t *testing.T, queueOptions queue.Options, change func(
 		h.Queue = queue.New(node, own)
 		o := Options{
 			Process: h.Process(), Queue: h.Queue, Peers: node, Log: log,
-			Sites: site.Options{SMTP: smtpc.Options{Hostname: name + ".example"}, Dial: h.dial},
+			Sites: site.Options{SMTP: smtpclient.Options{Hostname: name + ".example"}, Dial: h.dial},
 			Rules: Rules{
 				Router: table(t, h.testNet, route.Router{Name: "internet", MX: true}),
 				Retry:  every(t, 15*time.Minute, 96*time.Hour), DSN: &dsn.Builder{Hostname: "us.example"},

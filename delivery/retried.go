@@ -7,18 +7,18 @@ import (
 	"slices"
 	"strings"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
-	"quorumta/internal/system/hopname"
+	"quorumta/internal/netutil"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
 // handleOperatorRetries clears, on all nodes, the backoff of the hosts that operator-retried messages are
 // waiting for, and moves their jobs out of the queues of next hops that they have left. Parked messages are
 // routed again. It runs until ctx is canceled.
-func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *office.Leader) {
+func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *leader.Leader) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -26,12 +26,12 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *office.Leader)
 		case <-q.Retrying():
 		}
 		hosts := map[string]bool{}
-		misplaced := map[*window.Job]bool{}
+		misplaced := map[*activequeue.Job]bool{}
 		l := d.newLocator()
 		retried, complete := q.Retried()
 		for _, id := range retried {
 			if m, ok := q.Message(id); ok {
-				jobs, _ := d.window.Locate(windowKey(q, id))
+				jobs, _ := d.window.Locate(activeQueueKey(q, id))
 				sites := d.window.SitesOf(jobs)
 				collectHosts(hosts, m, sites)
 				l.collectMisplaced(ctx, misplaced, m, jobs, sites)
@@ -45,7 +45,7 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *office.Leader)
 		}
 		// A bulk retry arrives in many batches, so each must leave the other parked messages alone.
 		for _, id := range retried {
-			if key := windowKey(q, id); d.window.UnparkOne(key) {
+			if key := activeQueueKey(q, id); d.window.UnparkOne(key) {
 				d.routeNew(ctx, key)
 			}
 		}
@@ -53,7 +53,7 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *office.Leader)
 }
 
 // collectMisplaced adds the jobs of m to misplaced whose recipients no longer go to the job's destination in sites.
-func (l *locator) collectMisplaced(ctx context.Context, misplaced map[*window.Job]bool, m *state.Message, jobs []*window.Job, sites []*site.Site) {
+func (l *locator) collectMisplaced(ctx context.Context, misplaced map[*activequeue.Job]bool, m *state.Message, jobs []*activequeue.Job, sites []*site.Site) {
 	if len(jobs) == 0 {
 		return
 	}
@@ -66,7 +66,7 @@ func (l *locator) collectMisplaced(ctx context.Context, misplaced map[*window.Jo
 			if j.Ticket != nil { // the job is in the queue of a cause, not of a destination
 				return len(l.suspensions.Hosts(m, n)) > 0
 			}
-			return len(hops[n]) > 0 && !slices.Contains(hops[n], hopname.Of(sites[i].Key()))
+			return len(hops[n]) > 0 && !slices.Contains(hops[n], netutil.NextHopKey(sites[i].Key()))
 		}
 		if j.Session == nil && slices.ContainsFunc(j.Recipients, hasLeft) {
 			misplaced[j] = true

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue/intake"
 )
 

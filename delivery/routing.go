@@ -4,21 +4,21 @@ import (
 	"context"
 	"time"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/recipient"
-	"quorumta/delivery/window"
 	"quorumta/queue/state"
 )
 
 // routeNew routes a due message unless it is already in the active queue. It blocks only while the routing
 // limits are reached.
-func (d *Deliverer) routeNew(ctx context.Context, key window.Key) {
+func (d *Deliverer) routeNew(ctx context.Context, key activequeue.Key) {
 	if d.window.Admit(key) {
 		d.routeAsync(ctx, key, nil)
 	}
 }
 
 // routeAgain is like routeNew for a message that may already have jobs for some recipients.
-func (d *Deliverer) routeAgain(ctx context.Context, key window.Key) {
+func (d *Deliverer) routeAgain(ctx context.Context, key activequeue.Key) {
 	if busy, ok := d.window.Readmit(key); ok {
 		d.routeAsync(ctx, key, busy)
 	}
@@ -26,7 +26,7 @@ func (d *Deliverer) routeAgain(ctx context.Context, key window.Key) {
 
 // routeAsync routes the due recipients of a message, except the busy ones. It does so in a goroutine because
 // DNS may be slow.
-func (d *Deliverer) routeAsync(ctx context.Context, key window.Key, busy []uint32) {
+func (d *Deliverer) routeAsync(ctx context.Context, key activequeue.Key, busy []uint32) {
 	read := d.o.Now()
 	m, due := d.readDue(key, busy)
 	if len(due) == 0 {
@@ -35,7 +35,7 @@ func (d *Deliverer) routeAsync(ctx context.Context, key window.Key, busy []uint3
 		return
 	}
 	domain := m.Recipients[due[0]].Address.Domain
-	if window.IsNew(m.At, read) {
+	if activequeue.IsNew(m.At, read) {
 		domain += " new" // a backlog must not block new mail
 	}
 	leave, ok := d.gate.Enter(ctx, domain)
@@ -64,23 +64,23 @@ func (d *Deliverer) routeAsync(ctx context.Context, key window.Key, busy []uint3
 }
 
 // Routing loads all recipients of a message, however few are due, and the retries of a mailing fall due a few at a time.
-// A message with more than maxUnpaced recipients therefore rests for pausePerRecipient times their number, which is about
+// A message with more than maxUnpacedRecipients recipients therefore rests for pausePerRecipient times their number, which is about
 // 20 times as long as it takes to load.
 const (
-	maxUnpaced        = 1000
-	pausePerRecipient = 50 * time.Microsecond
+	maxUnpacedRecipients = 1000
+	pausePerRecipient    = 50 * time.Microsecond
 )
 
 // loadingPause returns the minimum time between two tasks that load all recipients of m.
 func loadingPause(m *state.Message) time.Duration {
-	if m == nil || len(m.Recipients) <= maxUnpaced {
+	if m == nil || len(m.Recipients) <= maxUnpacedRecipients {
 		return 0
 	}
 	return time.Duration(len(m.Recipients)) * pausePerRecipient
 }
 
 // pace delays the next routing of a large message. m may be nil.
-func (d *Deliverer) pace(key window.Key, m *state.Message) {
+func (d *Deliverer) pace(key activequeue.Key, m *state.Message) {
 	if pause := loadingPause(m); pause > 0 {
 		d.window.Pace(key, pause)
 	}
@@ -94,7 +94,7 @@ func (d *Deliverer) routingWeight(m *state.Message) int64 {
 
 // readDue returns a message and its due recipients, excluding the busy ones. It returns none if the message is
 // held or restored, its encryption key is missing, or leadership has ended. A later sweep finds it again.
-func (d *Deliverer) readDue(key window.Key, busy []uint32) (*state.Message, []uint32) {
+func (d *Deliverer) readDue(key activequeue.Key, busy []uint32) (*state.Message, []uint32) {
 	q := d.leaders.get(key.Office)
 	if q == nil {
 		return nil, nil
@@ -115,7 +115,7 @@ func (d *Deliverer) readDue(key window.Key, busy []uint32) (*state.Message, []ui
 	now := q.Now()
 	var due []uint32
 	for i := range m.Recipients {
-		if n := uint32(i); recipient.Due(m, n, now) && !skip[n] {
+		if n := uint32(i); recipient.IsDue(m, n, now) && !skip[n] {
 			due = append(due, n)
 		}
 	}

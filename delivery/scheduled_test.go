@@ -11,10 +11,9 @@ import (
 	"time"
 
 	"quorumta/delivery/suspension"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/query"
@@ -28,10 +27,10 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 		}
 		return err
 	}
-	change := func(h *testNode, id mail.MessageID, w edit.Request) error {
+	change := func(h *testNode, id mail.MessageID, w queue.RecipientEdit) error {
 		return h.Edit(h.t.Context(), id, w, "op", "")
 	}
-	add := func(to string) edit.Request { return edit.Request{Add: []mail.Address{address(to)}} }
+	add := func(to string) queue.RecipientEdit { return queue.RecipientEdit{Add: []mail.Address{address(to)}} }
 	for name, operate := range map[string]func(*testNode, mail.MessageID) error{
 		"retry": func(h *testNode, id mail.MessageID) error { return action(h, id, queue.ActionRetry) },
 		"retry all": func(h *testNode, _ mail.MessageID) error {
@@ -47,7 +46,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 		"add":            func(h *testNode, id mail.MessageID) error { return change(h, id, add("2@there.example")) },
 		"add unroutable": func(h *testNode, id mail.MessageID) error { return change(h, id, add("2@nowhere.example")) },
 		"replace": func(h *testNode, id mail.MessageID) error {
-			return change(h, id, edit.Request{Replace: []edit.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
+			return change(h, id, queue.RecipientEdit{Replace: []queue.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
 		},
 		"hold, add, release": func(h *testNode, id mail.MessageID) error {
 			return errors.Join(action(h, id, queue.ActionHold), change(h, id, add("2@there.example")), action(h, id, queue.ActionRelease))
@@ -89,7 +88,9 @@ func TestRetrySendsQueueOnlyMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		dest := h.remote("there.example")
-		h.submit(func(s *intake.Submission) { s.Release, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnly} }, "1@there.example")
+		h.submit(func(s *intake.Submission) {
+			s.Release, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnlyMarker}
+		}, "1@there.example")
 		time.Sleep(time.Minute)
 		eachOnce(t, 0, dest)
 		if n, err := h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "op", ""); n != 1 || err != nil {

@@ -13,8 +13,7 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
-	"quorumta/delivery/warmup"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
@@ -261,7 +260,7 @@ func TestMailForHangingHostExpiresOnSchedule(t *testing.T) {
 }
 
 func TestMailDoesNotWaitForPausedWarmUpAddress(t *testing.T) {
-	plan := &warmup.Plan{FirstDay: 500, Growth: 2, Until: 5000}
+	plan := &limit.WarmUpPlan{FirstDay: 500, Growth: 2, Until: 5000}
 	for _, reply := range []string{gmailRate, "450 4.7.1 rate limit exceeded", "421 4.3.0 closing"} {
 		t.Run(reply, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -313,7 +312,7 @@ func TestEveryReplyOfAnAttemptIsMatchedAgainstPatterns(t *testing.T) {
 		h.submit(nil, "1@there.example", "2@there.example")
 		time.Sleep(time.Second)
 		notes := h.Notes(suspension.ThrottlePrefix)
-		if !slices.ContainsFunc(notes, func(n state.Note) bool { return strings.Contains(n.Value, "second") }) || len(notes) != 2 {
+		if !slices.ContainsFunc(notes, func(n state.Entry) bool { return strings.Contains(n.Value, "second") }) || len(notes) != 2 {
 			t.Errorf("throttling entries = %+v, want one for each pattern", notes)
 		}
 	})

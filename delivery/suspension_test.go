@@ -12,8 +12,8 @@ import (
 	"quorumta/delivery/explain"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/policy"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/policy"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
@@ -21,7 +21,7 @@ import (
 // suspend adds a suspension and waits until delivery has seen it.
 func (h *testNode) suspend(s suspension.Subject, name string) {
 	h.t.Helper()
-	if err := h.NoteBy(h.t.Context(), state.Note{Key: suspension.Key(s, name), By: "op", Why: "test"}); err != nil {
+	if err := h.NoteBy(h.t.Context(), state.Entry{Key: suspension.Key(s, name), By: "op", Why: "test"}); err != nil {
 		h.t.Fatal(err)
 	}
 	time.Sleep(time.Second) // of virtual time

@@ -1,16 +1,16 @@
 package delivery
 
 import (
-	"quorumta/delivery/meters"
 	"quorumta/delivery/site"
+	"quorumta/delivery/worker"
 	"quorumta/mail"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/state"
 )
 
 // currentLoad returns the current values of the load gauges.
-func (d *Deliverer) currentLoad() meters.Load {
+func (d *Deliverer) currentLoad() worker.Load {
 	l := d.window.Load()
-	return meters.Load{
+	return worker.Load{
 		Jobs: l.Jobs, Waiting: l.Waiting, Connections: l.Workers, Suspended: l.Suspended,
 		Paused: int(d.leaders.paused.Load()), Failures: d.failures.Len(),
 	}
@@ -21,7 +21,7 @@ func (d *Deliverer) currentLoad() meters.Load {
 func (d *Deliverer) Stale(s *site.Site) bool { return s.Stale(d.findRecipient) }
 
 // findRecipient implements site.FindRecipient for the shards that this node leads or helps. It loads no message.
-func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *roster.Recipient {
+func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *state.Recipient {
 	q := d.leaderOf(id)
 	if q == nil {
 		q = d.helpedReplica(id)
@@ -37,16 +37,16 @@ func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *roster.Recipient
 }
 
 // failingSites returns the worst failing destinations for the metrics, except for stale ones.
-func (d *Deliverer) failingSites() []meters.Failing {
-	var list []meters.Failing
+func (d *Deliverer) failingSites() []worker.FailingSite {
+	var list []worker.FailingSite
 	byKey := map[string]*site.Site{}
 	waiting := d.window.Waiting()
 	now := d.o.Now()
 	for _, s := range d.sites.All() {
 		if since, ok := s.FailingSince(); ok {
 			byKey[s.Key()] = s
-			list = append(list, meters.Failing{Site: s.Key(), Named: s.HasConfiguredHosts(), Since: now.Sub(since), Waiting: waiting[s.Key()]})
+			list = append(list, worker.FailingSite{Site: s.Key(), Named: s.HasConfiguredHosts(), Since: now.Sub(since), Waiting: waiting[s.Key()]})
 		}
 	}
-	return meters.WorstFailing(list, func(key string) bool { return d.Stale(byKey[key]) })
+	return worker.WorstFailing(list, func(key string) bool { return d.Stale(byKey[key]) })
 }

@@ -24,8 +24,8 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc"
-	"quorumta/internal/dns"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/dns"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -81,7 +81,7 @@ func openQueue(t testing.TB, queueOptions queue.Options, change func(*Options)) 
 			DSN:    &dsn.Builder{Hostname: "us.example"},
 		},
 		Sites: site.Options{
-			SMTP: smtpc.Options{Hostname: "us.example"}, Dial: h.testNet.dial,
+			SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: h.testNet.dial,
 		},
 		Log: log,
 	}
@@ -258,7 +258,7 @@ func (h *testNode) history(id mail.MessageID) string {
 			word += fmt.Sprint(e.Recipients, e.Attempt.Reply.Code)
 		case *event.Expired:
 			word += fmt.Sprint(e.Recipients, e.Attempt.Reply.Code)
-		case *event.Doubted:
+		case *event.InDoubt:
 			word += fmt.Sprint(e.Recipients)
 		case *event.Returned:
 			word += fmt.Sprint(e.Recipients)
@@ -348,9 +348,9 @@ func (w *testNet) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.
 }
 
 // LookupNamed implements route.Resolver.
-func (w *testNet) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+func (w *testNet) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := w.LookupHost(ctx, name)
-	return dns.Named{Name: name, Addrs: addrs}, err
+	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
 
 func (w *testNet) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {

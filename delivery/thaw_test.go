@@ -7,12 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/delivery/thaw"
-	"quorumta/internal/test/testenv"
+	"quorumta/delivery/outcome"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -23,7 +23,7 @@ func noSender(s *intake.Submission) { s.Envelope.From = mail.Address{} }
 func (h *testNode) message(id mail.MessageID) *state.Message {
 	h.t.Helper()
 	m, _, err := h.Show(h.t.Context(), id)
-	if errors.Is(err, office.ErrNotFound) {
+	if errors.Is(err, leader.ErrNotFound) {
 		return nil
 	}
 	if err != nil {
@@ -38,12 +38,12 @@ func TestFrozenReports(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
-			o.Rules.Freeze = thaw.Freeze{Reports: true, IgnoreAfter: 24 * time.Hour, EndAfter: 2 * time.Hour, ThawAfter: 10 * time.Minute}
+			o.Rules.Freeze = outcome.FreezeRules{Reports: true, IgnoreAfter: 24 * time.Hour, EndAfter: 2 * time.Hour, ThawAfter: 10 * time.Minute}
 		})
 		a := h.remote("a.example")
 		a.reply = always("RCPT TO:<gone", "550 5.1.1 who?")
 		id := h.submit(noSender, "gone@a.example")
-		held := func() bool { m := h.message(id); return m != nil && m.Held && m.HeldBy == thaw.Freezer }
+		held := func() bool { m := h.message(id); return m != nil && m.Held && m.HeldBy == outcome.Freezer }
 		h.waitFor("the report is frozen", held)
 		if m := h.message(id); !strings.Contains(m.HeldWhy, "550 5.1.1 who?") {
 			t.Errorf("HeldWhy = %q, want the server's reply", m.HeldWhy)
@@ -69,7 +69,7 @@ func TestIgnoredReports(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
-			o.Rules.Freeze = thaw.Freeze{Reports: true, IgnoreAfter: 30 * time.Minute, EndAfter: time.Minute, ThawAfter: time.Minute}
+			o.Rules.Freeze = outcome.FreezeRules{Reports: true, IgnoreAfter: 30 * time.Minute, EndAfter: time.Minute, ThawAfter: time.Minute}
 		})
 		a := h.remote("a.example")
 		a.reply = times(1, "RCPT", "450 4.2.0 later")
@@ -94,12 +94,12 @@ func TestIgnoredReports(t *testing.T) {
 func TestThaw(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
-		h := open(t, func(o *Options) { o.Rules.Freeze = thaw.Freeze{ThawAfter: time.Hour} })
+		h := open(t, func(o *Options) { o.Rules.Freeze = outcome.FreezeRules{ThawAfter: time.Hour} })
 		a := h.remote("a.example")
 		a.refuse = true
 		id := h.submit(nil, "1@a.example")
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred") })
-		if err := h.Operate(t.Context(), queue.ActionHold, id, thaw.Holder, "stored content is damaged"); err != nil {
+		if err := h.Operate(t.Context(), queue.ActionHold, id, outcome.Holder, "stored content is damaged"); err != nil {
 			t.Fatal(err)
 		}
 		a.change(func(r *remote) { r.refuse = false })

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // twoHosts routes all mail to one destination with two hosts.

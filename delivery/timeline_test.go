@@ -7,12 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 )
 
 // runAhead sets the clock ahead and waits until the node trusts it.
@@ -39,7 +39,7 @@ func (h *testNode) checkVisible(id mail.MessageID) {
 	if err != nil || len(page.Messages) == 0 || page.Messages[0].Accepted.ID != id {
 		h.t.Errorf("%s is not listed: %+v, %v", id, page, err)
 	}
-	query, err := words.Parse("since:1h until:1m is:open", time.Now().Add(2*time.Minute))
+	query, err := syntax.Parse("since:1h until:1m is:open", time.Now().Add(2*time.Minute))
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
 			t.Fatalf("deleted within its hour of retention: %v", err)
 		}
 		time.Sleep(85 * time.Minute)
-		if _, _, err := h.Show(t.Context(), id); !errors.Is(err, office.ErrNotFound) {
+		if _, _, err := h.Show(t.Context(), id); !errors.Is(err, leader.ErrNotFound) {
 			t.Errorf("Show() after the retention period: error = %v, want ErrNotFound", err)
 		}
 	})

@@ -23,19 +23,19 @@ import (
 
 	"quorumta/delivery/failures"
 	"quorumta/delivery/route"
-	"quorumta/internal/dns"
-	"quorumta/internal/security/tlspolicy"
-	"quorumta/internal/security/tlspolicy/mtasts"
-	"quorumta/internal/security/tlspolicy/tlsrpt"
-	"quorumta/internal/test/certs"
-	"quorumta/internal/test/nexthop"
+	"quorumta/dns"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
+	"quorumta/security/mtasts"
+	"quorumta/security/tlspolicy"
+	"quorumta/security/tlsrpt"
+	"quorumta/smtp/smtptest"
 )
 
 // chainOf returns what a server presents: leaf followed by the CAs, whether or not they signed it.
-func chainOf(leaf *certs.Cert, cas ...*certs.Cert) *tls.Certificate {
+func chainOf(leaf *testenv.Cert, cas ...*testenv.Cert) *tls.Certificate {
 	chain := leaf.TLS()
 	for _, ca := range cas {
 		chain.Certificate = append(chain.Certificate, ca.Leaf.Raw)
@@ -44,7 +44,7 @@ func chainOf(leaf *certs.Cert, cas ...*certs.Cert) *tls.Certificate {
 }
 
 // tlsaFor returns a record for the certificate's key. usage is 2 for a CA and 3 for a server.
-func tlsaFor(cert *certs.Cert, usage uint8) []dns.TLSA {
+func tlsaFor(cert *testenv.Cert, usage uint8) []dns.TLSA {
 	sum := sha256.Sum256(cert.Leaf.RawSubjectPublicKeyInfo)
 	return []dns.TLSA{{Usage: usage, Selector: 1, Matching: 1, Data: sum[:]}}
 }
@@ -72,7 +72,7 @@ type tlsCase struct {
 	outcome, wantText string
 	counted           []string
 
-	hop     *nexthop.Server
+	hop     *smtptest.NextHop
 	rawLock sync.Mutex          // guards raw and options
 	raw     bytes.Buffer        // the bytes that the host received on the wire
 	options *gosmtp.MailOptions // nil until the host receives MAIL
@@ -119,9 +119,9 @@ func (n *tlsNet) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.O
 }
 
 // LookupNamed implements route.Resolver.
-func (n *tlsNet) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+func (n *tlsNet) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := n.LookupHost(ctx, name)
-	return dns.Named{Name: name, Addrs: addrs}, err
+	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
 
 func (n *tlsNet) LookupCNAME(context.Context, string) (dns.Origin, error) {
@@ -193,7 +193,7 @@ func (l recordingListener) Accept() (net.Conn, error) {
 	return recorded{c, l.to}, nil
 }
 
-func (p *tlsCase) recordMailOptions(m nexthop.Message) error {
+func (p *tlsCase) recordMailOptions(m smtptest.Message) error {
 	p.rawLock.Lock()
 	defer p.rawLock.Unlock()
 	p.options = &m.MailOptions
@@ -201,10 +201,10 @@ func (p *tlsCase) recordMailOptions(m nexthop.Message) error {
 }
 
 // start starts the mail host of each case and the policy server.
-func (n *tlsNet) start(ca *certs.Cert) {
+func (n *tlsNet) start(ca *testenv.Cert) {
 	for name, p := range n.places {
 		n.order = append(n.order, name)
-		p.hop = &nexthop.Server{Domain: "mx." + name + ".example", RequireTLS: p.requireTLS, OnMail: p.recordMailOptions}
+		p.hop = &smtptest.NextHop{Domain: "mx." + name + ".example", RequireTLS: p.requireTLS, OnMail: p.recordMailOptions}
 		if p.cert != nil {
 			p.hop.TLS = &tls.Config{Certificates: []tls.Certificate{*p.cert}}
 			if p.tooOld {
@@ -258,15 +258,15 @@ func sts(mode, mx string) string {
 
 // tlsCases returns the cases from RFC 7672 (sections 2.1.3, 2.2, 3.1), RFC 8461 (sections 3.3, 4, 5) and RFC
 // 8689 (section 4.2).
-func tlsCases(t *testing.T, ca *certs.Cert) map[string]*tlsCase {
-	other := certs.NewCA(t) // an untrusted CA
+func tlsCases(t *testing.T, ca *testenv.Cert) map[string]*tlsCase {
+	other := testenv.NewCA(t) // an untrusted CA
 	good := func(name string) *tls.Certificate { return chainOf(ca.Issue(t, "mx."+name+".example"), ca) }
 	untrusted := other.Issue(t, "mx.strange.example")
-	expired := func(by *certs.Cert, name string) *tls.Certificate {
+	expired := func(by *testenv.Cert, name string) *tls.Certificate {
 		host := "mx." + name + ".example"
-		return chainOf(certs.New(t, certs.Spec{Issuer: by, CommonName: host, Names: []string{host}, NotAfter: time.Now().Add(-time.Hour)}), by)
+		return chainOf(testenv.NewCert(t, testenv.CertSpec{Issuer: by, CommonName: host, Names: []string{host}, NotAfter: time.Now().Add(-time.Hour)}), by)
 	}
-	foreign := func(by *certs.Cert) *tls.Certificate { return chainOf(by.Issue(t, "elsewhere.example"), by) }
+	foreign := func(by *testenv.Cert) *tls.Certificate { return chainOf(by.Issue(t, "elsewhere.example"), by) }
 	enforce := func(name string) string { return sts("enforce", "mx."+name+".example") }
 	requireTLS := func(s *intake.Submission) { s.Envelope.RequireTLS = true }
 	report := func(s *intake.Submission) { s.Envelope.RequireTLS, s.Envelope.From = true, mail.Address{} }
@@ -333,7 +333,7 @@ func tlsCases(t *testing.T, ca *certs.Cert) map[string]*tlsCase {
 // If a TLS requirement cannot be met, mail is deferred, or bounced under REQUIRETLS. Neither envelope nor
 // content is sent in plaintext, and the failure is counted for TLS reports.
 func TestTLSRequirementsAreEnforced(t *testing.T) {
-	ca := certs.NewCA(t)
+	ca := testenv.NewCA(t)
 	n := &tlsNet{T: t, places: tlsCases(t, ca), ports: map[string]string{}, counted: map[string][]string{}, roots: ca.Pool()}
 	n.start(ca)
 	h := openLogged(t, slog.New(slog.DiscardHandler), func(o *Options) {
@@ -341,10 +341,10 @@ func TestTLSRequirementsAreEnforced(t *testing.T) {
 		o.Sites.Dial, o.Sites.TLS = n.dial, &tls.Config{RootCAs: n.roots}
 	})
 	for router, r := range map[string]route.Router{
-		"":        {Demand: tlspolicy.Demand{DANE: tlspolicy.DANEOn, STS: true}},
-		"require": {Demand: tlspolicy.Demand{DANE: tlspolicy.DANERequire, STS: true}},
-		"off":     {Demand: tlspolicy.Demand{DANE: tlspolicy.DANEOff}},
-		"verify":  {Demand: tlspolicy.Demand{DANE: tlspolicy.DANEOn, STS: true}, TLS: route.TLSVerify},
+		"":        {Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEOn, STS: true}},
+		"require": {Demand: tlspolicy.Requirements{DANE: tlspolicy.DANERequire, STS: true}},
+		"off":     {Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEOff}},
+		"verify":  {Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEOn, STS: true}, TLS: route.TLSVerify},
 	} {
 		r.Name, r.MX = "internet", true
 		table, err := route.New(route.Options{Hostname: "us.example", Resolver: n, Routers: []route.Router{r}})

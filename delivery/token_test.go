@@ -14,7 +14,7 @@ import (
 	"quorumta/delivery/egress"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc"
+	"quorumta/delivery/transport/smtpclient"
 )
 
 // numberedTokens is a token source that issues the next numbered token after each rejection. It fails while
@@ -42,7 +42,7 @@ func withTokens(t *testing.T) (*testNode, *remote, *numberedTokens) {
 	h := open(t, func(o *Options) {
 		o.Sites.Tokens = tokens
 		login := egress.Login{User: "me", OAuth: "out", Over: egress.OverClear}
-		o.Transports = map[string]site.Transport{"smtp": {SMTP: smtpc.Options{Hostname: "us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}}
+		o.Transports = map[string]site.Transport{"smtp": {SMTP: smtpclient.Options{Hostname: "us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}}
 	})
 	hop := h.remote("hop.example")
 	hop.ehlo = []string{"PIPELINING", "8BITMIME", "AUTH LOGIN XOAUTH2"}

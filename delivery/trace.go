@@ -7,13 +7,13 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 
-	"quorumta/delivery/sorting"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/worker"
 )
 
 // routeTraced routes the due recipients within the delivery.route span, which later work on an old message
 // uses as its parent.
-func (p *preparation) routeTraced(ctx context.Context) sorting.Result {
+func (p *preparation) routeTraced(ctx context.Context) recipient.RoutingResult {
 	ctx, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "delivery.route")
 	defer span.End()
 	p.span = span.SpanContext()

@@ -18,9 +18,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/dns"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/lookup"
+	"quorumta/dns"
+	"quorumta/policy"
+	"quorumta/policy/lookup"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 )
@@ -114,7 +114,7 @@ func TestLookupOfARouterIsTraced(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		env.Bind(nil, nil, map[string]policy.Table{"staff": slowDirectory{lookup.New(lookup.Options{Name: "staff", Source: slowDirectory{}})}})
+		env.Bind(nil, nil, map[string]policy.Table{"staff": slowDirectory{lookup.NewTable(lookup.Options{Name: "staff", Source: slowDirectory{}})}})
 		condition, err := env.Condition(`rcpt.local in lookups.staff`)
 		if err != nil {
 			t.Fatal(err)

@@ -8,17 +8,16 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/breaker"
 	"quorumta/delivery/explain"
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/waitreason"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/retry"
-	"quorumta/delivery/sorting"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/mailflow"
+	"quorumta/delivery/worker"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
+	"quorumta/telemetry/mailflow"
 )
 
 // minTracedHold is the shortest wait for which the message's history is searched for a hold, and its destination
@@ -27,7 +26,7 @@ const minTracedHold = 500 * time.Millisecond
 
 // traceQueueTime records how long the first due recipient has been in the queue between the last work on it and the
 // time end, and why. If this leader has taken the message over in that time, the span has a takeover event.
-func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups []sorting.Group) {
+func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups []recipient.Group) {
 	if len(p.due) == 0 || p.session != nil {
 		return
 	}
@@ -60,7 +59,7 @@ func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups 
 	}
 	reported := waited
 	if !p.leader.InTrace(p.m) { // hours of waiting would dwarf the rest of a new trace
-		reported = min(max(now.Sub(p.m.Recipients[n].Due), 0), waited, office.TraceAge)
+		reported = min(max(now.Sub(p.m.Recipients[n].Due), 0), waited, leader.TraceAge)
 	}
 	_, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "queue.wait", trace.WithTimestamp(end.Add(-reported)))
 	defer span.End(trace.WithTimestamp(end))
@@ -71,26 +70,26 @@ func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups 
 }
 
 // explainSchedule returns why recipient n has waited according to its stored state, and since when.
-func (p *preparation) explainSchedule(n uint32) (w waitreason.Wait, since time.Time) {
+func (p *preparation) explainSchedule(n uint32) (w worker.Wait, since time.Time) {
 	r := &p.m.Recipients[n]
 	switch {
 	case !r.LastFailed.IsZero():
-		w = waitreason.Wait{Reason: "retry", For: explain.ForTime, Host: r.Host, Error: quoteLastError(p.m, r)}
+		w = worker.Wait{Reason: "retry", For: explain.ForTime, Host: r.Host, Error: quoteLastError(p.m, r)}
 		if retry.ClassOf(r.Error) == retry.Host || breaker.IsAnnotated(r.Reply) || p.refusedRecipients(p.m)[n] {
 			w.For = explain.ForHost
 			w.Detail = "the next hop has been failing"
 		}
 		return w, r.LastFailed
 	case r.Attempt > 0 || r.Parent != 0:
-		return waitreason.Wait{Reason: "requeued", For: explain.ForSweep}, r.Due
+		return worker.Wait{Reason: "requeued", For: explain.ForSweep}, r.Due
 	case p.m.Accepted.NotBefore().After(p.m.At):
-		return waitreason.Wait{Reason: "scheduled", For: explain.ForDate}, p.m.At
+		return worker.Wait{Reason: "scheduled", For: explain.ForDate}, p.m.At
 	}
-	return waitreason.Wait{Reason: "new", For: explain.ForSweep}, p.m.At
+	return worker.Wait{Reason: "new", For: explain.ForSweep}, p.m.At
 }
 
 // quoteLastError returns the last error of a recipient of m, without addresses and the subject.
-func quoteLastError(m *state.Message, r *roster.Recipient) string {
+func quoteLastError(m *state.Message, r *state.Recipient) string {
 	if r.Reply.Code == 0 || (r.Error != event.ErrorContent && m.Accepted.Subject == "") {
 		return breaker.Quote(r.Reply)
 	}
@@ -98,7 +97,7 @@ func quoteLastError(m *state.Message, r *roster.Recipient) string {
 }
 
 // explainHold updates w if a hold of recipient n has ended after the given time.
-func (p *preparation) explainHold(w *waitreason.Wait, n uint32, after time.Time) {
+func (p *preparation) explainHold(w *worker.Wait, n uint32, after time.Time) {
 	detail := p.m.HoldReason(n)
 	for _, record := range p.o.Queue.LocalHistory(p.key.ID) {
 		released := false
@@ -107,7 +106,7 @@ func (p *preparation) explainHold(w *waitreason.Wait, n uint32, after time.Time)
 			if len(e.Recipients) == 0 || slices.Contains(e.Recipients, n) {
 				detail = "held: " + e.Why
 			}
-		case *event.Doubted:
+		case *event.InDoubt:
 			detail = "held: the delivery is in doubt"
 		case *event.Released:
 			released = len(e.Recipients) == 0 || slices.Contains(e.Recipients, n)
@@ -141,22 +140,22 @@ func (p *preparation) traceSuspension(recipients []uint32) {
 }
 
 // explainSuspension returns the wait for the suspension that blocks recipient n, if any. destination may be nil.
-func (p *preparation) explainSuspension(n uint32, destination suspension.Site) (waitreason.Wait, bool) {
+func (p *preparation) explainSuspension(n uint32, destination suspension.Site) (worker.Wait, bool) {
 	key := p.suspensions.SuspendedBy(p.m, n, destination)
 	if key == "" {
-		return waitreason.Wait{}, false
+		return worker.Wait{}, false
 	}
 	detail := "adaptive throttling has suspended the destination" // its reply may quote another message
 	if _, _, byOperator := suspension.Parse(key); byOperator {
 		detail = p.lookupSuspension(key).Describe(key)
 	}
-	return waitreason.Wait{Reason: "suspended", For: explain.ForSuspension, Detail: detail}, true
+	return worker.Wait{Reason: "suspended", For: explain.ForSuspension, Detail: detail}, true
 }
 
 // traceMissingKey remembers that m waits for its encryption key, if it is traced.
 func (d *Deliverer) traceMissingKey(m *state.Message) {
 	if trace.TraceFlags(m.Accepted.Trace.Flags).IsSampled() {
 		detail := "the node lacked the encryption key " + m.Accepted.Encryption.Key.String()
-		d.tracedWaits.Put(m.Accepted.ID, waitreason.Wait{Reason: "missing_key", For: explain.ForKey, Detail: detail})
+		d.tracedWaits.Put(m.Accepted.ID, worker.Wait{Reason: "missing_key", For: explain.ForKey, Detail: detail})
 	}
 }

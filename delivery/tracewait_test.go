@@ -16,8 +16,8 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/dns"
-	"quorumta/internal/system/encryption"
+	"quorumta/dns"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -112,7 +112,7 @@ var tracedDelays = []struct {
 }
 
 func TestTraceGivesTheReasonThatTheQueueHasListed(t *testing.T) {
-	ring, err := encryption.ParseRing([]byte(encryption.Generate()))
+	ring, err := encryption.ParseRing([]byte(encryption.GenerateKey()))
 	if err != nil {
 		t.Fatal(err)
 	}

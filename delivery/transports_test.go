@@ -8,17 +8,17 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc"
-	"quorumta/delivery/transport/discard"
-	"quorumta/internal/policy"
+	"quorumta/delivery/transport"
+	"quorumta/delivery/transport/smtpclient"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/intake"
 )
 
 // openLMTP starts a test node that delivers to a.example over LMTP.
 func openLMTP(t *testing.T) *testNode {
 	h := open(t, func(o *Options) {
-		o.Transports = map[string]site.Transport{"boxes": {SMTP: smtpc.Options{Hostname: "us.example", LMTP: true}}}
+		o.Transports = map[string]site.Transport{"boxes": {SMTP: smtpclient.Options{Hostname: "us.example", LMTP: true}}}
 	})
 	h.rules(func(r *Rules) {
 		r.Router = table(t, h.testNet,
@@ -95,7 +95,7 @@ func TestLocalTransportIsClaimedAndRecorded(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
 			r.Router = table(t, h.testNet, route.Router{Name: "nowhere", Accept: "nowhere"})
-			r.Transports = map[string]site.Transport{"nowhere": {Local: discard.Transport{}}}
+			r.Transports = map[string]site.Transport{"nowhere": {Local: transport.Discard{}}}
 		})
 		id := h.submit(nil, "1@a.example", "2@b.example")
 		h.waitEmpty()
@@ -111,7 +111,7 @@ func TestOneRecipientAtATime(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
 			r.Router = table(t, h.testNet, route.Router{Name: "nowhere", Accept: "nowhere"})
-			r.Transports = map[string]site.Transport{"nowhere": {Local: discard.Transport{}, Recipients: 1}}
+			r.Transports = map[string]site.Transport{"nowhere": {Local: transport.Discard{}, Recipients: 1}}
 		})
 		h.submit(nil, "0@a.example")
 		h.waitEmpty() // the first delivery waits for the suspensions to load
@@ -140,7 +140,7 @@ func TestRemovedTransportDefersMail(t *testing.T) {
 		id := h.submit(nil, "1@a.example")
 		h.waitFor("it is deferred", func() bool { return h.history(id) == "accepted deferred[0] 0" })
 		h.rules(func(r *Rules) {
-			r.Transports = map[string]site.Transport{"nowhere": {Local: discard.Transport{}}}
+			r.Transports = map[string]site.Transport{"nowhere": {Local: transport.Discard{}}}
 		})
 		h.waitEmpty()
 	})

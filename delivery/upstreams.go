@@ -1,19 +1,19 @@
 package delivery
 
 import (
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/site"
-	"quorumta/delivery/sorting"
-	"quorumta/delivery/window"
 	"quorumta/queue/state"
 )
 
 // chooseUpstream sets the target of g to its best usable upstream and returns all upstreams, or nil if the
 // router has none. If none is usable, it picks the first one that is not suspended.
-func (d *Deliverer) chooseUpstream(g *sorting.Group, m *state.Message) *window.Upstreams {
+func (d *Deliverer) chooseUpstream(g *recipient.Group, m *state.Message) *activequeue.Upstreams {
 	if g.WaysOut == nil {
 		return nil
 	}
-	upstreams := &window.Upstreams{Moves: len(g.WaysOut.Targets) - 1, MayTakeLater: g.WaysOut.Incomplete}
+	upstreams := &activequeue.Upstreams{Moves: len(g.WaysOut.Targets) - 1, MayTakeLater: g.WaysOut.Incomplete}
 	allowed := -1
 	for i, t := range g.WaysOut.Targets {
 		g.Target = t

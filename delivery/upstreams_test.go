@@ -13,10 +13,10 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/policy"
-	"quorumta/internal/test/testenv"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/internal/testenv"
+	"quorumta/policy"
 )
 
 // twoProviders starts a test node with the upstreams first.example and second.example, each with its own
@@ -35,7 +35,7 @@ func twoProviders(t *testing.T, weights ...int) (h *testNode, first, second *rem
 			t.Fatal(err)
 		}
 		login := egress.Login{Over: egress.OverClear, Texts: &egress.LoginTemplates{User: word, Password: word}}
-		transports[name] = site.Transport{SMTP: smtpc.Options{Hostname: name + ".us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}
+		transports[name] = site.Transport{SMTP: smtpclient.Options{Hostname: name + ".us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}
 		router.Find.WaysOut = append(router.Find.WaysOut, route.Upstream{Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i]})
 		h.remote(name + ".example").ehlo = []string{"PIPELINING", "8BITMIME", "AUTH PLAIN"}
 	}

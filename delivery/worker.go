@@ -3,11 +3,11 @@ package delivery
 import (
 	"context"
 
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/site"
-	"quorumta/delivery/sorting"
-	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -16,22 +16,22 @@ var _ worker.Dispatcher = (*Deliverer)(nil)
 
 // Office implements worker.Dispatcher. It returns the active leader for leadership, or nil if that leadership has
 // ended.
-func (d *Deliverer) Office(leadership window.Leadership) *office.Leader {
+func (d *Deliverer) Office(leadership activequeue.Leadership) *leader.Leader {
 	return d.leaders.get(leadership)
 }
 
 // MayDeliver implements worker.Dispatcher. It reports whether the store is healthy and the leader's lease is
 // valid. For a helper, the leader checks that itself.
-func (d *Deliverer) MayDeliver(q *office.Leader) bool {
+func (d *Deliverer) MayDeliver(q *leader.Leader) bool {
 	return q.IsFollower() || d.o.May(q.Shard(), q.Term())
 }
 
 // Reroute implements worker.Dispatcher. It routes the recipients again, since addresses may have changed while
 // the job waited, and reports whether all of them still go to s.
-func (d *Deliverer) Reroute(ctx context.Context, q *office.Leader, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool) {
+func (d *Deliverer) Reroute(ctx context.Context, q *leader.Leader, m *state.Message, recipients []uint32, s *site.Site) (recipient.Group, bool) {
 	all := d.routeAll(ctx, q, m, recipients)
 	if len(all.Groups) != 1 || len(all.Ended) > 0 || len(all.Expanded) > 0 {
-		return sorting.Group{}, false
+		return recipient.Group{}, false
 	}
 	g := all.Groups[0]
 	for _, g.Target = range g.Targets() {
@@ -40,5 +40,5 @@ func (d *Deliverer) Reroute(ctx context.Context, q *office.Leader, m *state.Mess
 			return g, true
 		}
 	}
-	return sorting.Group{}, false
+	return recipient.Group{}, false
 }

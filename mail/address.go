@@ -43,9 +43,9 @@ func (a Address) String() string {
 	case a.IsNull():
 		return ""
 	case a.Domain == "":
-		return quoteLocal(a.Local)
+		return quoteLocalPart(a.Local)
 	}
-	return quoteLocal(a.Local) + "@" + a.Domain
+	return quoteLocalPart(a.Local) + "@" + a.Domain
 }
 
 // ASCII reports whether the address can be used without SMTPUTF8.
@@ -87,7 +87,7 @@ func (a Address) HostName() (string, error) {
 	if _, ok := a.Literal(); ok || a.Domain == "" {
 		return "", badAddress("the domain name is missing")
 	}
-	if len(a.Domain) > 4*maxDomain { // a non-ASCII character has at most four bytes
+	if len(a.Domain) > 4*maxDomainBytes { // a non-ASCII character has at most four bytes
 		return "", badAddress("the domain is too long")
 	}
 	if isHostName(a.Domain) {

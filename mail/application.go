@@ -47,8 +47,8 @@ func LoginApplication(login string) Application { return Application{KindLogin, 
 // reports and TLS reports.
 func RelayApplication() Application { return Application{KindSystem, "relay"} }
 
-// maxApplicationName is the length limit of a name, in bytes. It is that of a DNS label.
-const maxApplicationName = 63
+// maxApplicationNameLen is the length limit of a name, in bytes. It is that of a DNS label.
+const maxApplicationNameLen = 63
 
 // ValidApplicationName reports whether name can be given to an API key or assigned by a rule: it has up to 63
 // lowercase letters, digits, dots and hyphens, and starts and ends with a letter or digit.
@@ -59,7 +59,7 @@ func ValidApplicationName(name string) bool {
 			return false
 		}
 	}
-	return name != "" && len(name) <= maxApplicationName
+	return name != "" && len(name) <= maxApplicationNameLen
 }
 
 // ParseApplication parses the text form of an application, in any letter case. The empty string is an error.

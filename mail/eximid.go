@@ -1,7 +1,7 @@
 package mail
 
-// base62 is the alphabet of Exim's message IDs.
-const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+// base62Alphabet is the alphabet of Exim's message IDs.
+const base62Alphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 // Exim returns the ID in Exim's format, such as 1tPzq7-2Xb0Qd-7k, or "" if id is invalid. It encodes the Unix
 // seconds, then the milliseconds, the shard and the first 25 random bits. The other 15 bits do not fit, so the
@@ -19,7 +19,7 @@ func (id MessageID) Exim() string {
 	digits := func(n uint64, length int) string {
 		text := make([]byte, length)
 		for i := range text {
-			text[length-1-i] = base62[n%62]
+			text[length-1-i] = base62Alphabet[n%62]
 			n /= 62
 		}
 		return string(text)

@@ -12,7 +12,7 @@ type Handling struct {
 	// Add lists header fields to add, each as "Name: value" without a final line ending.
 	Add []string `json:"Add"`
 	// Remove lists header fields to remove from the message as it was accepted. A trailing * is a wildcard,
-	// and text between slashes is a regular expression (header.Select).
+	// and text between slashes is a regular expression (header.FieldMatcher).
 	Remove []string `json:"Remove"`
 	// Data is available to the transport's expressions as rcpt.data.
 	Data string `json:"Data"`
@@ -29,14 +29,14 @@ func (h Handling) Merge(later Handling) Handling {
 	if later.Data != "" {
 		h.Data = later.Data
 	}
-	h.Add = join(h.Add, later.Add)
-	h.Remove = join(h.Remove, later.Remove)
+	h.Add = concatLists(h.Add, later.Add)
+	h.Remove = concatLists(h.Remove, later.Remove)
 	h.Vars = h.Vars.Merge(later.Vars)
 	return h
 }
 
-// join concatenates a and b without modifying either.
-func join(a, b []string) []string {
+// concatLists concatenates a and b without modifying either.
+func concatLists(a, b []string) []string {
 	if len(a) == 0 {
 		return b
 	}

@@ -27,8 +27,8 @@ func (id MessageID) Hex() string {
 	return b.String()
 }
 
-// fromHex converts a hexadecimal ID to the standard form. It returns "" if s is not one.
-func fromHex(s string) string {
+// idFromHex converts a hexadecimal ID to the standard form. It returns "" if s is not one.
+func idFromHex(s string) string {
 	if _, err := hex.DecodeString(s + "0"); err != nil || len(s) != hexLength {
 		return ""
 	}
@@ -39,7 +39,7 @@ func fromHex(s string) string {
 			v = v<<4 | uint32(hexValue(s[part+i]))
 		}
 		for shift := 15; shift >= 0; shift -= 5 {
-			b.WriteByte(crockford[v>>shift&31])
+			b.WriteByte(crockfordAlphabet[v>>shift&31])
 		}
 	}
 	return b.String()

@@ -19,8 +19,8 @@ import (
 type MessageID string
 
 const (
-	crockford = "0123456789abcdefghjkmnpqrstvwxyz"
-	idLength  = 20
+	crockfordAlphabet = "0123456789abcdefghjkmnpqrstvwxyz"
+	idLength          = 20
 )
 
 // ErrBadID is returned for a string that is not a message id.
@@ -35,10 +35,10 @@ func NewMessageID(now time.Time, shard uint16, random [5]byte) MessageID {
 	}
 	var s [idLength]byte
 	for i := range 12 {
-		s[i] = crockford[hi>>(55-5*i)&31]
+		s[i] = crockfordAlphabet[hi>>(55-5*i)&31]
 	}
 	for i := range 8 {
-		s[12+i] = crockford[lo>>(35-5*i)&31]
+		s[12+i] = crockfordAlphabet[lo>>(35-5*i)&31]
 	}
 	return MessageID(s[:])
 }
@@ -46,7 +46,7 @@ func NewMessageID(now time.Time, shard uint16, random [5]byte) MessageID {
 // ParseMessageID parses an ID in its standard or hexadecimal form, ignoring case.
 func ParseMessageID(s string) (MessageID, error) {
 	if len(s) == hexLength {
-		s = fromHex(s)
+		s = idFromHex(s)
 	}
 	if len(s) != idLength {
 		return "", ErrBadID
@@ -57,7 +57,7 @@ func ParseMessageID(s string) (MessageID, error) {
 		if v == 0 {
 			return "", ErrBadID
 		}
-		canonical = canonical && s[i] == crockford[v-1]
+		canonical = canonical && s[i] == crockfordAlphabet[v-1]
 	}
 	if canonical {
 		return MessageID(s), nil

@@ -13,11 +13,11 @@ import (
 // Printable makes untrusted text safe to print on one terminal line. Line breaks and tabs become spaces.
 // Control, bidirectional and invisible characters are escaped as in JSON, such as \u009b.
 func Printable(s string) string {
-	if isPlain(s) && !strings.ContainsAny(s, "\n\t") {
+	if isPlainASCII(s) && !strings.ContainsAny(s, "\n\t") {
 		return s
 	}
 	var b strings.Builder
-	for _, part := range strings.FieldsFunc(s, isBreak) {
+	for _, part := range strings.FieldsFunc(s, isNewlineOrTab) {
 		if b.Len() > 0 {
 			b.WriteByte(' ')
 		}
@@ -26,23 +26,23 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// isBreak reports whether r is CR, LF or a tab.
-func isBreak(r rune) bool { return r == '\n' || r == '\r' || r == '\t' }
+// isNewlineOrTab reports whether r is CR, LF or a tab.
+func isNewlineOrTab(r rune) bool { return r == '\n' || r == '\r' || r == '\t' }
 
-// Terminal returns a writer that escapes its output like Printable, but preserves newlines and tabs. JSON
+// NewTerminalWriter returns a writer that escapes its output like Printable, but preserves newlines and tabs. JSON
 // remains valid and keeps its meaning. The writer is safe for concurrent use if each write consists of whole
 // characters.
-func Terminal(w io.Writer) io.Writer { return &terminal{to: w} }
+func NewTerminalWriter(w io.Writer) io.Writer { return &terminalWriter{to: w} }
 
-// terminal implements Terminal. It buffers an incomplete UTF-8 sequence between writes.
-type terminal struct {
+// terminalWriter implements NewTerminalWriter. It buffers an incomplete UTF-8 sequence between writes.
+type terminalWriter struct {
 	to   io.Writer
 	mu   sync.Mutex
 	part []byte
 }
 
 // Write implements io.Writer.
-func (t *terminal) Write(p []byte) (int, error) {
+func (t *terminalWriter) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	text := p
@@ -50,7 +50,7 @@ func (t *terminal) Write(p []byte) (int, error) {
 		text = append(t.part, p...)
 		t.part = nil
 	}
-	if !isPlain(text) {
+	if !isPlainASCII(text) {
 		end := len(text)
 		for n := 1; n < utf8.UTFMax && n <= len(text); n++ {
 			if last := text[len(text)-n:]; utf8.RuneStart(last[0]) {
@@ -69,9 +69,9 @@ func (t *terminal) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// isPlain reports whether text is ASCII that needs no escaping.
-func isPlain[T string | []byte](text T) bool {
-	for len(text) >= 8 && !isSpecial(uint64(text[0])|uint64(text[1])<<8|uint64(text[2])<<16|uint64(text[3])<<24|
+// isPlainASCII reports whether text is ASCII that needs no escaping.
+func isPlainASCII[T string | []byte](text T) bool {
+	for len(text) >= 8 && !hasSpecialByte(uint64(text[0])|uint64(text[1])<<8|uint64(text[2])<<16|uint64(text[3])<<24|
 		uint64(text[4])<<32|uint64(text[5])<<40|uint64(text[6])<<48|uint64(text[7])<<56) {
 		text = text[8:]
 	}
@@ -83,8 +83,8 @@ func isPlain[T string | []byte](text T) bool {
 	return true
 }
 
-// isSpecial reports whether any of eight packed bytes is non-ASCII or a control character.
-func isSpecial(octets uint64) bool {
+// hasSpecialByte reports whether any of eight packed bytes is non-ASCII or a control character.
+func hasSpecialByte(octets uint64) bool {
 	const each, high = 0x0101010101010101, 0x8080808080808080
 	deleted := octets ^ 0x7f*each
 	return (octets|(octets-' '*each)&^octets|(deleted-each)&^deleted)&high != 0

@@ -36,8 +36,8 @@ func TestPrintable(t *testing.T) {
 func TestTerminal(t *testing.T) {
 	text := "a\tb\nbüro \u009b2J \u202e\U000e0041 end\n"
 	var whole, pieces bytes.Buffer
-	_, _ = io.WriteString(Terminal(&whole), text)
-	w := Terminal(&pieces)
+	_, _ = io.WriteString(NewTerminalWriter(&whole), text)
+	w := NewTerminalWriter(&pieces)
 	for i := range len(text) {
 		_, _ = w.Write([]byte(text[i : i+1]))
 	}
@@ -46,7 +46,7 @@ func TestTerminal(t *testing.T) {
 	}
 	input := map[string]string{"x\u009b": text + "\\ \\\\\u009b"}
 	var out bytes.Buffer
-	if err := json.NewEncoder(Terminal(&out)).Encode(input); err != nil {
+	if err := json.NewEncoder(NewTerminalWriter(&out)).Encode(input); err != nil {
 		t.Fatal(err)
 	}
 	var read map[string]string
@@ -58,13 +58,13 @@ func TestTerminal(t *testing.T) {
 	}
 }
 
-// isPlain checks eight bytes at a time, and must find a special byte in any position.
+// isPlainASCII checks eight bytes at a time, and must find a special byte in any position.
 func TestSpecialOctetsAreFoundAnywhere(t *testing.T) {
 	for c := range 256 {
 		for at := range 17 {
 			text := []byte("plain text, 17 of")
 			text[at] = byte(c)
-			if plain := c == '\n' || c == '\t' || c >= ' ' && c < 0x7f; isPlain(text) != plain || isPlain(string(text)) != plain {
+			if plain := c == '\n' || c == '\t' || c >= ' ' && c < 0x7f; isPlainASCII(text) != plain || isPlainASCII(string(text)) != plain {
 				t.Errorf("isPlain() with byte %#x at offset %d = %v, want %v", c, at, !plain, plain)
 			}
 		}

@@ -12,9 +12,9 @@ import (
 // local-parts longer than the 64 bytes of RFC 5321, section 4.5.3.1.1, and the RFC advises against imposing
 // limits where possible.
 const (
-	maxLocal  = 1000
-	maxDomain = 255
-	maxLabel  = 63
+	maxLocalPartBytes = 1000
+	maxDomainBytes    = 255
+	maxLabelBytes     = 63
 )
 
 // badAddress returns an error that wraps ErrBadAddress with a reason.
@@ -29,11 +29,11 @@ func parseMailbox(s string) (Address, error) {
 	if strings.ContainsFunc(s, unicode.IsControl) {
 		return Address{}, badAddress("it contains control characters")
 	}
-	s, err := withoutRoute(s)
+	s, err := stripSourceRoute(s)
 	if err != nil {
 		return Address{}, err
 	}
-	local, rest, err := cutLocal(s)
+	local, rest, err := cutLocalPart(s)
 	if err != nil {
 		return Address{}, err
 	}
@@ -41,7 +41,7 @@ func parseMailbox(s string) (Address, error) {
 	if !ok {
 		return Address{}, badAddress("the @ and domain are missing")
 	}
-	if len(local) > maxLocal {
+	if len(local) > maxLocalPartBytes {
 		return Address{}, badAddress("the local part is longer than 1000 bytes")
 	}
 	domain, err = parseDomain(domain)
@@ -51,8 +51,8 @@ func parseMailbox(s string) (Address, error) {
 	return Address{Local: local, Domain: domain}, nil
 }
 
-// withoutRoute validates and strips a source route such as "@one,@two:".
-func withoutRoute(s string) (string, error) {
+// stripSourceRoute validates and strips a source route such as "@one,@two:".
+func stripSourceRoute(s string) (string, error) {
 	if !strings.HasPrefix(s, "@") {
 		return s, nil
 	}
@@ -72,9 +72,9 @@ func withoutRoute(s string) (string, error) {
 	return mailbox, nil
 }
 
-// cutLocal splits off and unquotes the local-part. It accepts dots anywhere, because such mailboxes exist. RFC
+// cutLocalPart splits off and unquotes the local-part. It accepts dots anywhere, because such mailboxes exist. RFC
 // 5321, section 4.1.2, requires them to be quoted, as they are on output.
-func cutLocal(s string) (local, rest string, err error) {
+func cutLocalPart(s string) (local, rest string, err error) {
 	if quoted, ok := strings.CutPrefix(s, `"`); ok {
 		return cutQuoted(quoted)
 	}
@@ -136,8 +136,8 @@ func isAtext(r rune) bool {
 	return strings.ContainsRune("!#$%&'*+-/=?^_`{|}~", r)
 }
 
-// quoteLocal quotes a local-part if necessary (RFC 5321, section 4.1.2).
-func quoteLocal(s string) string {
+// quoteLocalPart quotes a local-part if necessary (RFC 5321, section 4.1.2).
+func quoteLocalPart(s string) string {
 	if isDotString(s) {
 		return s
 	}
@@ -160,7 +160,7 @@ func parseDomain(s string) (string, error) {
 		return parseLiteral(s)
 	}
 	s = strings.ToLower(s)
-	if len(s) > maxDomain {
+	if len(s) > maxDomainBytes {
 		return "", badAddress("the domain is longer than 255 bytes")
 	}
 	for label := range strings.SplitSeq(s, ".") {
@@ -176,7 +176,7 @@ func checkLabel(label string) error {
 	switch {
 	case label == "":
 		return badAddress("the domain is missing or has an empty label")
-	case len(label) > maxLabel:
+	case len(label) > maxLabelBytes:
 		return badAddress("a label of the domain is longer than 63 bytes")
 	case label[0] == '-' || label[len(label)-1] == '-':
 		return badAddress("a label of the domain begins or ends with a hyphen")

@@ -8,8 +8,8 @@ import (
 
 const upperHex = "0123456789ABCDEF"
 
-// XText encodes s for ENVID and ORCPT (RFC 3461, section 4).
-func XText(s string) string {
+// EncodeXText encodes s for ENVID and ORCPT (RFC 3461, section 4).
+func EncodeXText(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
 		if c := s[i]; isXChar(c) {
@@ -21,23 +21,23 @@ func XText(s string) string {
 	return b.String()
 }
 
-// OriginalText encodes an original recipient, "type;address", for ORCPT. It uses xtext (RFC 3461, section
+// EncodeORCPT encodes an original recipient, "type;address", for ORCPT. It uses xtext (RFC 3461, section
 // 4.2), or for a non-ASCII address the 7-bit form of RFC 6533, section 3, which every server accepts. It
 // returns "" if there is no original recipient.
-func OriginalText(original string) string {
+func EncodeORCPT(original string) string {
 	kind, address, ok := strings.Cut(original, ";")
 	switch {
 	case !ok:
 		return ""
 	case isASCII(address) && !strings.EqualFold(kind, "utf-8"):
-		return kind + ";" + XText(address)
+		return kind + ";" + EncodeXText(address)
 	}
-	return "utf-8;" + UTF8XText(address)
+	return "utf-8;" + EncodeUTF8XText(address)
 }
 
-// UTF8XText encodes an address of type utf-8. Printable ASCII other than +, = and backslash is unchanged, and
+// EncodeUTF8XText encodes an address of type utf-8. Printable ASCII other than +, = and backslash is unchanged, and
 // everything else becomes \x{HEX} (RFC 6533, section 3).
-func UTF8XText(s string) string {
+func EncodeUTF8XText(s string) string {
 	var b strings.Builder
 	for _, r := range s {
 		if r < utf8.RuneSelf && isXChar(byte(r)) && r != '\\' {

@@ -16,7 +16,7 @@ func TestXText(t *testing.T) {
 		{"rfc822;jörg@x.org", "rfc822;j+C3+B6rg@x.org"},
 	}
 	for _, tt := range tests {
-		if got := XText(tt.plain); got != tt.xtext {
+		if got := EncodeXText(tt.plain); got != tt.xtext {
 			t.Errorf("%q: encoded as %q, want %q", tt.plain, got, tt.xtext)
 		}
 		if got, err := parseXText(tt.xtext); got != tt.plain || err != nil {
@@ -35,7 +35,7 @@ func TestOriginalText(t *testing.T) {
 		"utf-8;j\u00f6 \\=@\u4f8b": `utf-8;j\x{F6}\x{20}\x{5C}\x{3D}@\x{4F8B}`,
 		"rfc822;j\u00f6@x.org":     `utf-8;j\x{F6}@x.org`,
 	} {
-		if got := OriginalText(original); got != want {
+		if got := EncodeORCPT(original); got != want {
 			t.Errorf("OriginalText(%s) = %s, want %s", original, got, want)
 		}
 	}
@@ -48,7 +48,7 @@ func FuzzXText(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := parseXText(XText(plain)); err != nil || again != plain {
+		if again, err := parseXText(EncodeXText(plain)); err != nil || again != plain {
 			t.Fatalf("parseXText(%q) = %q, but its round trip gives %q, %v", s, plain, again, err)
 		}
 	})
@@ -56,7 +56,7 @@ func FuzzXText(f *testing.F) {
 
 var errBadXText = errors.New("invalid xtext")
 
-// parseXText is the inverse of XText. It rejects control characters and invalid UTF-8.
+// parseXText is the inverse of EncodeXText. It rejects control characters and invalid UTF-8.
 func parseXText(s string) (string, error) {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {

@@ -8,23 +8,23 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/admin/alert"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
+	"quorumta/admin/alert"
+	"quorumta/admin/api"
+	"quorumta/config"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp"
 )
 
-// activityRecorder implements smtp.Activity for the alerts about applications.
+// activityRecorder implements smtp.ActivityObserver for the alerts about applications.
 type activityRecorder struct{ n *node }
 
-// LoggedIn implements smtp.Activity.
+// LoggedIn implements smtp.ActivityObserver.
 func (r activityRecorder) LoggedIn(user string) {
 	r.n.activity.LoggedIn(alert.Login(mail.FoldLogin(user)))
 }
 
-// Accepted implements smtp.Activity.
+// Accepted implements smtp.ActivityObserver.
 func (r activityRecorder) Accepted(application mail.Application, client event.Client, viaAPI bool) {
 	var credential alert.Credential
 	switch {
@@ -44,7 +44,7 @@ func (r activityRecorder) Accepted(application mail.Application, client event.Cl
 	}
 }
 
-// Limited implements smtp.Activity.
+// Limited implements smtp.ActivityObserver.
 func (r activityRecorder) Limited(application mail.Application, client event.Client, rate string, reply mail.Reply) {
 	f := alert.Failure{Client: client.IP, Rate: rate, LoggedIn: client.Login != "", Login: mail.FoldLogin(client.Login)}
 	f.Settings = rateChecksum(r.n.running.Load(), rate)
@@ -89,7 +89,7 @@ func (n *node) expectedApplications() map[string]time.Duration {
 }
 
 // recordFailedLogin passes a rejection on to the alerts if it is that of a wrong password.
-func (n *node) recordFailedLogin(r *smtp.Refusal) {
+func (n *node) recordFailedLogin(r *smtp.Rejection) {
 	if r.User != "" && strings.HasPrefix(r.Reply, "5") {
 		f := alert.Failure{Client: r.Client.IP, Reply: r.Reply}
 		n.activity.LoginFailed(alert.Login(mail.FoldLogin(r.User)), f, r.OwnClient || n.isOwnAddress(f.Client))

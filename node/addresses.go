@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/config"
+	"quorumta/config"
 )
 
 // advertisedHosts returns the names and addresses at which the node's cluster and admin ports are reached.

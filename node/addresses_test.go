@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
+	"quorumta/config"
+	"quorumta/config/value"
 )
 
 // lookupLocalhost resolves only addresses and localhost, which a machine without /etc/hosts may not know.

@@ -3,15 +3,13 @@ package node
 import (
 	"path/filepath"
 
+	"quorumta/admin/alert"
+	"quorumta/admin/api"
+	"quorumta/config"
 	"quorumta/delivery"
 	"quorumta/delivery/site"
-	"quorumta/internal/admin/alert"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/node/internal/directmail"
-	"quorumta/node/internal/notify"
-	"quorumta/node/rules"
-	"quorumta/node/viewing"
+	"quorumta/node/compile"
+	"quorumta/node/notify"
 )
 
 // wireNotifier creates the sender of alert notifications.
@@ -27,7 +25,7 @@ func (n *node) wireNotifier() (err error) {
 		Peers:       n.notifierPeers,
 		Call:        n.cluster.Call,
 		Registry:    n.cluster,
-		File:        filepath.Join(n.file.Data, notify.File),
+		File:        filepath.Join(n.file.Data, notify.LedgerFile),
 		Log:         n.log,
 		Meter:       n.telemetry.Meter("alert"),
 	})
@@ -61,16 +59,16 @@ func (n *node) notifierPeers() (peers []notify.Peer) {
 
 // configureNotifier applies f to alerts and their channels. r holds the delivery rules of f.
 func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
-	sender := &directmail.Sender{
+	sender := &notify.DirectSender{
 		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing, Logins: n.loginBudget,
-		Sites: site.Options{SMTP: rules.SMTPClientOptions(n.file), Tokens: n.tokens, Dial: n.machine.nextHopDialer()},
+		Sites: site.Options{SMTP: compile.SMTPClientOptions(n.file), Tokens: n.tokens, Dial: n.machine.nextHopDialer()},
 	}
 	env := notify.Environment{Route: sender.Send, Submit: sender.Submit, MemberAt: n.loopGuard.MemberAt, Start: n.startCommand}
 	if n.machine.network != nil {
 		env.Dial = n.machine.network.Dial
 	}
 	if n.file.Web.Listen != "" {
-		env.WebURL = viewing.URL(n.file)
+		env.WebURL = webURL(n.file)
 	}
 	for _, fault := range notify.CheckFiles(f) {
 		n.log.Error("configuration problem; this node cannot send some alert notifications", "fault", fault.String())

@@ -14,14 +14,14 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/config"
+	"quorumta/delivery/limit"
 	"quorumta/delivery/site"
-	"quorumta/internal/config"
-	"quorumta/internal/security/loginbudget"
-	"quorumta/internal/test/nexthop"
-	"quorumta/internal/test/sim"
 	"quorumta/mail"
-	"quorumta/node/internal/directmail"
-	"quorumta/node/rules"
+	"quorumta/node/compile"
+	"quorumta/node/notify"
+	"quorumta/smtp/smtptest"
+	"quorumta/test/sim"
 )
 
 func TestAlertMailFollowsTheConfiguration(t *testing.T) {
@@ -30,7 +30,7 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := &nexthop.Server{OnRcpt: nexthop.RejectPrefix("unknown", "550 5.1.1 User unknown")}
+	server := &smtptest.NextHop{OnRcpt: smtptest.RejectPrefix("unknown", "550 5.1.1 User unknown")}
 	server.Serve(t, l)
 	files := newPreviewFixture(t)
 	files.writeKeys(t, "a.key")
@@ -57,9 +57,9 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 		t.Cleanup(r.discard)
 		t.Cleanup(builder.resolver.Close)
 		dial := func(ctx context.Context, to netip.AddrPort) (net.Conn, error) { return host.Dial(ctx, to.String()) }
-		sender := directmail.Sender{Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: rules.SMTPClientOptions(f), Dial: dial}}
+		sender := notify.DirectSender{Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: compile.SMTPClientOptions(f), Dial: dial}}
 		from := mail.Address{Local: "q", Domain: "x.example"}
-		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"}, []byte("From: q@x.example\r\n\r\nhello\r\n"), loginbudget.Purpose{})
+		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"}, []byte("From: q@x.example\r\n\r\nhello\r\n"), limit.Purpose{})
 		received := server.Take()
 		if accepted != len(received) || (err == nil) != (c.failure == "") || !strings.Contains(fmt.Sprint(err), c.failure) {
 			t.Errorf("%s: Send() = %d, %v; want %d, %q", c.settings, accepted, err, len(received), c.failure)

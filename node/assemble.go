@@ -14,34 +14,31 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/admin"
+	"quorumta/admin/webui/auth"
+	"quorumta/config"
 	"quorumta/delivery"
 	"quorumta/delivery/failures"
-	"quorumta/delivery/loopguard"
+	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/admin"
-	"quorumta/internal/admin/webui/access"
-	"quorumta/internal/config"
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/security/clientlimit"
-	"quorumta/internal/system/pressure"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/pressure"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/node/applications"
-	"quorumta/node/archive"
-	"quorumta/node/keys/certificate"
+	"quorumta/node/backup"
+	"quorumta/node/certs"
+	"quorumta/node/compile"
 	"quorumta/node/readiness"
-	"quorumta/node/rules"
-	"quorumta/node/security"
-	"quorumta/node/viewing"
+	"quorumta/policy/filter"
 	"quorumta/queue"
 	"quorumta/queue/state"
-	"quorumta/queue/unsettled"
+	"quorumta/queue/unconfirmed"
+	"quorumta/security/clientlimit"
 	"quorumta/smtp"
 )
 
-// storeMemory limits the memtables and caches of a node's stores, in bytes. With the C allocator they may use
+// storeMemoryBytes limits the memtables and caches of a node's stores, in bytes. With the C allocator they may use
 // twice as much.
-const storeMemory = 192 << 20
+const storeMemoryBytes = 192 << 20
 
 // wire creates the node's components in dependency order, without starting them.
 func (n *node) wire() error {
@@ -62,9 +59,9 @@ func (n *node) wire() error {
 		Retention:     n.queueRetention,
 		TrustedClient: n.isOwnAddress,
 		SpoolDir:      spool,
-		Unsettled:     filepath.Join(n.file.Data, unsettled.File),
+		Unsettled:     filepath.Join(n.file.Data, unconfirmed.File),
 		IndexDir:      indexDir(n.file),
-		Filter:        rules.Filter(n.env.Load, time.Now),
+		Filter:        compile.Filter(n.env.Load, time.Now),
 		HoldDoubts:    n.file.InDoubt == "hold",
 		Level:         n.formatVersion,
 		Keys:          n.cluster.Keys(),
@@ -78,7 +75,7 @@ func (n *node) wire() error {
 		Meter:  n.telemetry.Meter("queue"),
 	})
 	n.admin = admin.NewServer(n.cluster, n.queue, n.beginDrain)
-	n.archive = archive.New(n.cluster)
+	n.archive = backup.NewService(n.cluster)
 	n.archive.FloatingAddresses = n.floatingRouterIDs
 	n.admin.SetCAAndBackup(n.ca, n.writeBackup)
 	n.admin.SetLogger(n.log)
@@ -104,11 +101,11 @@ func (n *node) wire() error {
 	if err := n.wireSMTP(); err != nil {
 		return err
 	}
-	n.webUI, err = viewing.New(viewing.Options{
+	n.webUI, err = newWebServices(webOptions{
 		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.listenerCerts.Server(n.file.Web.Certificate), Logins: n.logins.Logins,
 		Flow: n.flow, DeadLetters: n.listDeadLetters, OldMail: n.newOldMailScanner(), Shortage: n.shortage, Floating: n.floating,
 		Activity: n.activity, Expected: n.expectedApplications, Meter: n.telemetry.Meter("node"),
-		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() access.Bars { return n.loginGuard.Load() },
+		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() auth.Bars { return n.loginGuard.Load() },
 		Gather: n.telemetry.Gather, Applications: n.applications.About, Log: n.log,
 	})
 	return err
@@ -125,7 +122,7 @@ func indexDir(f *config.File) string {
 // wireDelivery creates the deliverer and its dependencies, including the pressure gauges and callouts.
 func (n *node) wireDelivery() error {
 	f := n.file
-	n.loopGuard = loopguard.New(loopguard.Options{
+	n.loopGuard = route.NewLoopGuard(route.LoopGuardOptions{
 		Name:      f.Node,
 		Listeners: func() []net.Addr { return n.smtp.Addresses() },
 		Members:   n.memberAddresses,
@@ -136,7 +133,7 @@ func (n *node) wireDelivery() error {
 	failures := n.wireFailureTable()
 	callListeners.Handle(n.cluster, func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.loopGuard.LocalAddresses() })
 	var err error
-	if n.security, err = security.New(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
+	if n.security, err = newOutboundTLS(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
 		return err
 	}
 	if err := n.wireTokens(); err != nil {
@@ -164,7 +161,7 @@ func (n *node) wireDelivery() error {
 		LoopGuard:  n.loopGuard,
 		Failures:   failures,
 		Flow:       n.flow,
-		Sites:      site.Options{SMTP: rules.SMTPClientOptions(f), Permit: n.permit, Tokens: n.tokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
+		Sites:      site.Options{SMTP: compile.SMTPClientOptions(f), Permit: n.permit, Tokens: n.tokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
 		Unsuppress: n.endMistakenSuppression,
 		Reserve:    n.counters.Reserve,
 		May:        n.mayDeliver,
@@ -269,7 +266,7 @@ func (n *node) wireSMTP() error {
 		PolicyFailed: n.withdrawal.Report,
 		Activity:     activityRecorder{n},
 		Flow:         n.flow,
-		Suppressed:   applications.Suppressed(n.queue),
+		Suppressed:   suppressionChecker(n.queue),
 		Now:          n.queue.Time,
 		Log:          n.log,
 		Tracer:       n.telemetry.Tracer("smtp"),
@@ -279,7 +276,7 @@ func (n *node) wireSMTP() error {
 	if err := n.wireACME(); err != nil {
 		return err
 	}
-	if n.listenerCerts, err = certificate.ForListeners(f, n.acmeCerts, n.log); err != nil {
+	if n.listenerCerts, err = certs.LoadListeners(f, n.acmeCerts, n.log); err != nil {
 		return err
 	}
 	o.Listeners = n.smtpListeners(f, listeners)
@@ -289,7 +286,7 @@ func (n *node) wireSMTP() error {
 	if err := n.registerOpenRelayMetric(); err != nil {
 		return err
 	}
-	n.applications, err = applications.Open(applications.Options{
+	n.applications, err = openAPIListener(apiListenerOptions{
 		File: f, Node: n.cluster, Queue: n.queue, Admin: n.admin, Logins: n.logins, Connect: n.smtp.Connect, Env: n.env.Load,
 		Known: n.delivery.ProviderProfiles, TLS: n.listenerCerts.Listener, Guard: n.connectionGuard(), Guesses: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
 		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(), KeyChecked: n.recordKeyCheck,

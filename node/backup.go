@@ -5,13 +5,13 @@ import (
 	"errors"
 	"io"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config/snapshot"
-	"quorumta/node/rules"
+	"quorumta/admin/api"
+	"quorumta/config/store"
+	"quorumta/node/compile"
 )
 
-// writeBackup implements admin.Backup. A node that cannot capture its settings still backs up the mail.
-func (n *node) writeBackup(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.Progress)) (omitted []string, err error) {
+// writeBackup implements admin.BackupFunc. A node that cannot capture its settings still backs up the mail.
+func (n *node) writeBackup(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.BackupProgress)) (omitted []string, err error) {
 	s, err := n.captureSettings(q.Secrets)
 	if err != nil {
 		return []string{"this node's settings and files (" + err.Error() + ")"}, n.archive.Write(ctx, w, nil, q.Rate, progress)
@@ -20,7 +20,7 @@ func (n *node) writeBackup(ctx context.Context, w io.Writer, q api.BackupRequest
 }
 
 // captureSettings returns a snapshot of the running configuration and its files.
-func (n *node) captureSettings(secrets bool) (*snapshot.Snapshot, error) {
+func (n *node) captureSettings(secrets bool) (*store.Snapshot, error) {
 	if n.file.Cluster.Witness {
 		return nil, errors.New("it is a witness; make the backup on a full node")
 	}
@@ -33,8 +33,8 @@ func (n *node) captureSettings(secrets bool) (*snapshot.Snapshot, error) {
 		return nil, err
 	}
 	m := n.cluster.Map()
-	return snapshot.Capture(snapshot.Source{
-		File: f, Text: text, Needs: rules.Needs(f), Stored: n.pushes.Prescribed(),
+	return store.CaptureSnapshot(store.SnapshotOptions{
+		File: f, Text: text, Needs: compile.Needs(f), Stored: n.pushes.Prescribed(),
 		Members: len(m.Members), Replicas: m.Replication, Secrets: secrets,
 	})
 }

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/store/backup"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config/snapshot"
+	"quorumta/config/store"
 )
 
 // A backup records the floating address, even if the node that makes it has no keepalived.
@@ -17,11 +17,11 @@ func TestBackupRecordsTheFloatingAddress(t *testing.T) {
 		f.undo("n2")
 		time.Sleep(30 * time.Second)
 		var file bytes.Buffer
-		_, err := f.nodes["n2"].writeBackup(f.t.Context(), &file, api.BackupRequest{}, func(api.Progress) {})
+		_, err := f.nodes["n2"].writeBackup(f.t.Context(), &file, api.BackupRequest{}, func(api.BackupProgress) {})
 		f.must(err)
 		head, _, err := backup.Verify(&file)
 		f.must(err)
-		got, err := snapshot.FloatingAddresses(head.Kept)
+		got, err := store.FloatingAddresses(head.Kept)
 		if want := map[string]int{stageAddress: 21}; err != nil || !maps.Equal(got, want) {
 			f.t.Errorf("the backup has the floating addresses %v, %v; want %v", got, err, want)
 		}

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"quorumta/delivery"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
-	"quorumta/queue/edit"
+	"quorumta/queue"
 	"quorumta/queue/intake"
-	queueoffice "quorumta/queue/office"
+	queueoffice "quorumta/queue/leader"
 )
 
 // callBounce is the RPC that makes a shard's leader bounce a message.
@@ -54,7 +54,7 @@ func (n *node) wireBounce() {
 			return bounceResponse{NotLeader: true}, nil
 		case errors.Is(err, queueoffice.ErrNotFound):
 			return bounceResponse{NotFound: true}, nil
-		case errors.Is(err, edit.ErrRefused):
+		case errors.Is(err, queue.ErrRefused):
 			return bounceResponse{Refused: err.Error()}, nil
 		}
 		return bounceResponse{}, err
@@ -70,7 +70,7 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, only []uint32, by,
 		if !errors.Is(err, delivery.ErrNotLeader) {
 			return err
 		}
-		if time.Now().After(deadline) || !ctxtime.Sleep(ctx, bounceLeaderPoll) {
+		if time.Now().After(deadline) || !timeutil.Sleep(ctx, bounceLeaderPoll) {
 			return fmt.Errorf("%w: shard %d currently has no leader that can deliver", intake.ErrUnavailable, id.Shard())
 		}
 	}
@@ -101,11 +101,11 @@ func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, only []uin
 	return nil
 }
 
-// remoteRejection is a edit.ErrRefused with the text from another node.
+// remoteRejection is a queue.ErrRefused with the text from another node.
 type remoteRejection struct{ text string }
 
 // Error implements error.
 func (e *remoteRejection) Error() string { return e.text }
 
-// Is reports whether target is edit.ErrRefused.
-func (e *remoteRejection) Is(target error) bool { return target == edit.ErrRefused }
+// Is reports whether target is queue.ErrRefused.
+func (e *remoteRejection) Is(target error) bool { return target == queue.ErrRefused }

@@ -8,7 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/system/textfile"
+	"quorumta/internal/textfile"
 )
 
 // registerCAExpiryMetric exports the time until the cluster CA expires: the newest trusted CA, or the one at

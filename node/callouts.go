@@ -4,20 +4,20 @@ import (
 	"context"
 	"net/netip"
 
+	"quorumta/config"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/verify"
-	"quorumta/internal/config"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/policyservice"
-	"quorumta/node/rules"
+	"quorumta/node/compile"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 )
 
 // callouts holds the clients through which policy rules query other servers. It survives reloads, to keep its
 // caches and connections.
 type callouts struct {
 	hops     *verify.Hops
-	services *policyservice.Client
+	services *filter.PolicyClient
 }
 
 // newMXRoutes returns a table that routes any domain to its MX hosts, for verifying senders that no router
@@ -32,8 +32,8 @@ func newMXRoutes(f *config.File, o route.Options) (*route.Table, error) {
 
 // addSources makes the callouts available to expressions through s. accepted rewrites the recipient in the
 // facts as acceptance would.
-func (c *callouts) addSources(s *policy.Sources, accepted func(*policy.Facts) (*policy.Facts, error)) {
-	s.Verified = func(ctx context.Context, facts *policy.Facts) (bool, error) {
+func (c *callouts) addSources(s *policy.Sources, accepted func(*policy.Input) (*policy.Input, error)) {
+	s.Verified = func(ctx context.Context, facts *policy.Input) (bool, error) {
 		f, err := accepted(facts)
 		if err != nil {
 			return false, err
@@ -41,14 +41,14 @@ func (c *callouts) addSources(s *policy.Sources, accepted func(*policy.Facts) (*
 		return c.hops.Recipient(ctx, f)
 	}
 	s.SenderVerified = c.hops.Sender
-	s.PolicyService = func(ctx context.Context, address string, facts *policy.Facts) (string, error) {
-		return c.services.Query(ctx, address, policyservice.Attributes(facts))
+	s.PolicyService = func(ctx context.Context, address string, facts *policy.Input) (string, error) {
+		return c.services.Query(ctx, address, filter.PolicyAttributes(facts))
 	}
 }
 
 // newStandaloneCallouts returns callouts that work without a running node.
 func (b *ruleBuilder) newStandaloneCallouts(f *config.File, x *builtRules) (*callouts, error) {
-	sites := site.New(site.Options{SMTP: rules.SMTPClientOptions(f)})
+	sites := site.New(site.Options{SMTP: compile.SMTPClientOptions(f)})
 	sites.SetTransports(x.Transports)
 	return b.newCallouts(f, verify.HopsOptions{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
 }
@@ -60,5 +60,5 @@ func (b *ruleBuilder) newCallouts(f *config.File, hops verify.HopsOptions, own f
 	if hops.Exchangers, err = newMXRoutes(f, route.Options{Resolver: b.resolver, Own: own}); err != nil {
 		return nil, err
 	}
-	return &callouts{hops: verify.NewHops(hops), services: policyservice.New()}, nil
+	return &callouts{hops: verify.NewHops(hops), services: filter.NewPolicyClient()}, nil
 }

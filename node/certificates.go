@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/system/textfile"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/internal/textfile"
 )
 
 // mailCertificates returns all certificates that the node presents outside the cluster.

@@ -13,24 +13,23 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/diagnostic"
-	"quorumta/internal/system/memo"
-	"quorumta/internal/system/textfile"
-	"quorumta/node/founding/readable"
-	"quorumta/node/founding/setup"
-	"quorumta/node/internal/gate"
-	"quorumta/node/internal/relaycheck"
-	"quorumta/node/internal/standin"
-	"quorumta/node/rules"
+	"quorumta/config"
+	"quorumta/config/strict"
+	"quorumta/internal/memo"
+	"quorumta/internal/textfile"
+	"quorumta/node/compile"
+	"quorumta/node/relaycheck"
+	"quorumta/node/reload"
+	"quorumta/node/sandbox"
+	"quorumta/node/setup"
 )
 
 // ErrPrinted reports a failure whose details have already been printed.
 var ErrPrinted = errors.New("printed")
 
-// Load loads and validates a configuration as a starting node does. Errors in the file are returned as
-// diagnostic.Faults.
-func Load(path, name string) (*config.File, error) {
+// loadConfig loads and validates a configuration as a starting node does. Errors in the file are returned as
+// strict.ConfigErrors.
+func loadConfig(path, name string) (*config.File, error) {
 	f, _, err := loadForCheck(CheckOptions{Path: path, Node: name, memo: &memo.Store{}}) // without stand-ins, there is nothing to clean up
 	return f, err
 }
@@ -78,18 +77,18 @@ type CheckResult struct {
 func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
 	var printed strings.Builder
 	o.memo = &memo.Store{}
-	g := newGate(o.Path, o.Node, o.memo, func(f *config.File) gate.Findings { return examineOnHost(f, nil) })
-	var added []diagnostic.Finding
+	g := newValidator(o.Path, o.Node, o.memo, func(f *config.File) reload.Findings { return inspectOnHost(f, nil) })
+	var added []strict.Finding
 	open := false
 	out := io.MultiWriter(w, &printed)
-	r, err := checkFile(ctx, o, out, func() *config.File { return nil }, func(f *config.File, defects []diagnostic.Finding) []diagnostic.Finding {
+	r, err := checkFile(ctx, o, out, func() *config.File { return nil }, func(f *config.File, defects []strict.Finding) []strict.Finding {
 		added = newDefects(g, o, f, defects)
 		open = slices.ContainsFunc(defects, relaycheck.IsOpenRelay) && setup.WillCreateCluster(f)
 		return added
 	})
 	r.NewDefects = len(added)
 	r.OpenAtFirstStart = open
-	for _, line := range gate.Describe(added, "") {
+	for _, line := range reload.DescribeFindings(added, "") {
 		fmt.Fprintln(out, line)
 		r.Warnings++
 	}
@@ -121,15 +120,15 @@ func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error
 }
 
 // newDefects returns those defects of f that o.Baseline, or else the node's accepted configuration, lacks.
-func newDefects(g *gate.Gate, o CheckOptions, f *config.File, defects []diagnostic.Finding) []diagnostic.Finding {
+func newDefects(g *reload.Validator, o CheckOptions, f *config.File, defects []strict.Finding) []strict.Finding {
 	logsIn := slices.ContainsFunc(f.Transports, func(t config.Transport) bool { return t.SMTP != nil && len(t.SMTP.Auth) > 0 })
 	switch {
 	case len(defects) == 0 && !logsIn: // changeFindings would find nothing, so the other configuration need not be parsed
 		return nil
-	case o.Baseline == "" && !o.NoSecrets && gate.HasAccepted(f):
+	case o.Baseline == "" && !o.NoSecrets && reload.HasAccepted(f):
 		return g.JudgeFile(f, defects)
 	case o.Baseline == "" && isImported(f): // the old server has run with the same tables
-		return slices.DeleteFunc(slices.Clone(defects), func(x diagnostic.Finding) bool { return x.InTable })
+		return slices.DeleteFunc(slices.Clone(defects), func(x strict.Finding) bool { return x.InTable })
 	case o.Baseline == "":
 		return defects
 	}
@@ -162,20 +161,20 @@ func isImported(f *config.File) bool {
 }
 
 // withoutFindings returns the findings whose keys are not among those of others.
-func withoutFindings(findings, others []diagnostic.Finding) []diagnostic.Finding {
+func withoutFindings(findings, others []strict.Finding) []strict.Finding {
 	keys := map[string]bool{}
 	for _, x := range others {
 		keys[x.Key] = true
 	}
-	return slices.DeleteFunc(slices.Clone(findings), func(x diagnostic.Finding) bool { return keys[x.Key] })
+	return slices.DeleteFunc(slices.Clone(findings), func(x strict.Finding) bool { return keys[x.Key] })
 }
 
-// defectJudge returns those defects of f that its caller will report. The others are old.
-type defectJudge func(f *config.File, defects []diagnostic.Finding) []diagnostic.Finding
+// defectSelector returns those defects of f that its caller will report. The others are old.
+type defectSelector func(f *config.File, defects []strict.Finding) []strict.Finding
 
 // checkFile validates a configuration by itself. Errors are only warnings if the result of running, which may be nil,
 // has them too. It leaves the defects that judge returns to the caller.
-func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File, judge defectJudge) (r CheckResult, err error) {
+func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File, judge defectSelector) (r CheckResult, err error) {
 	f, cleanup, err := loadForCheck(o)
 	defer cleanup()
 	if err != nil {
@@ -188,20 +187,20 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		*count += len(lines)
 	}
 	found := dryRun(f, nil)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.holdWarnings(f), rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
+	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.holdWarnings(f), compile.EncodingWarnings(f), passwordWarnings(f), compile.SecurityWarnings(f), compile.CredentialFileWarnings(f), compile.Imported(f), compile.FIPSWarnings(f))...)
 	defects, warnings := found.lint(f)
-	write(&r.Warnings, gate.Describe(warnings, "")...)
-	write(&r.Warnings, gate.Describe(withoutFindings(defects, judge(f, defects)), " (this defect is not new)")...)
+	write(&r.Warnings, reload.DescribeFindings(warnings, "")...)
+	write(&r.Warnings, reload.DescribeFindings(withoutFindings(defects, judge(f, defects)), " (this defect is not new)")...)
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {
-			found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)
+			found.fatal = append(found.fatal, compile.CheckTransportUsers(f, permissionDeniedText)...)
 		} else {
-			for _, fault := range rules.CheckTransportUsers(f, permissionUncheckedText) {
+			for _, fault := range compile.CheckTransportUsers(f, permissionUncheckedText) {
 				write(&r.Warnings, fault.String())
 			}
 		}
 	}
-	if reason := rules.NoMailReason(f); reason != "" {
+	if reason := compile.NoMailReason(f); reason != "" {
 		write(&r.Warnings, o.Path+": this configuration accepts no mail: "+reason)
 	}
 	if o.NoSecrets {
@@ -214,7 +213,7 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 			write(&r.Warnings, o.Path+": "+text)
 		}
 		write(&r.Warnings, directoryWarnings(f)...)
-		write(&r.Warnings, rules.OAuthExpiryWarnings(f, time.Now())...)
+		write(&r.Warnings, compile.OAuthExpiryWarnings(f, time.Now())...)
 		write(&r.FailingTokens, failingTokens(ctx, f)...)
 		write(&r.Warnings, encryptionWarnings(ctx, f)...)
 		if err := checkUserExists(f); err != nil && !f.IsCandidate() { // it may be created before the first start
@@ -223,14 +222,14 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		found.checkHostFiles(f)
 	}
 	faults := slices.Compact(append(found.fatal, found.deferred...).Sorted()) // two checks may report the same error
-	if len(faults) > 0 && !areOldErrors(faults, running()) {
+	if len(faults) > 0 && !arePreexistingErrors(faults, running()) {
 		return r, printErrors(w, faults)
 	}
 	for _, fault := range faults {
 		write(&r.Warnings, fault.String()+" (this error is not new, and does not block the change)")
 	}
 	if !o.NoSecrets && len(faults) == 0 {
-		closed, fatal := readable.Unusable(ctx, f, rules.Needs(f))
+		closed, fatal := sandbox.UnusablePaths(ctx, f, compile.Needs(f))
 		if write(&r.Warnings, closed...); fatal {
 			return r, ErrPrinted
 		}
@@ -241,17 +240,17 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 	return r, nil
 }
 
-// areOldErrors reports whether the running configuration, which may be nil, has all of the faults too.
-func areOldErrors(faults diagnostic.Faults, running *config.File) bool {
+// arePreexistingErrors reports whether the running configuration, which may be nil, has all of the faults too.
+func arePreexistingErrors(faults strict.ConfigErrors, running *config.File) bool {
 	if running == nil {
 		return false
 	}
-	found := examineOnHost(running, nil)
+	found := inspectOnHost(running, nil)
 	old := map[string]bool{}
 	for _, x := range slices.Concat(found.Fatal, found.Deferred) {
 		old[config.WithOriginalPaths(x.Message, running.Path())] = true
 	}
-	return !slices.ContainsFunc(faults, func(x diagnostic.Fault) bool { return !old[config.WithOriginalPaths(x.Message, running.Path())] })
+	return !slices.ContainsFunc(faults, func(x strict.ConfigError) bool { return !old[config.WithOriginalPaths(x.Message, running.Path())] })
 }
 
 // loadForCheck is like Load, but uses stand-ins if o asks for them. cleanup, which is never nil, removes them.
@@ -261,7 +260,7 @@ func loadForCheck(o CheckOptions) (f *config.File, cleanup func(), err error) {
 		if f, err = readConfig(o.Path, config.Options{Node: o.Node, Memo: o.memo}); err != nil {
 			return nil, cleanup, err
 		}
-		return f, cleanup, rules.Check(f)
+		return f, cleanup, compile.Check(f)
 	}
 	text, err := textfile.Read(o.Path)
 	if err != nil {
@@ -271,7 +270,7 @@ func loadForCheck(o CheckOptions) (f *config.File, cleanup func(), err error) {
 	dir, err := os.MkdirTemp("", "quorumta-check-")
 	if err == nil {
 		cleanup = func() { _ = os.RemoveAll(dir) }
-		standIns, err = standin.Create(dir)
+		standIns, err = createStandIns(dir)
 	}
 	if err != nil {
 		return nil, cleanup, fmt.Errorf("cannot create the temporary files that replace the secrets: %w", err)
@@ -286,12 +285,12 @@ func loadText(text []byte, path string, o config.Options) (*config.File, error) 
 	if err != nil {
 		return nil, err
 	}
-	return f, rules.Check(f)
+	return f, compile.Check(f)
 }
 
-// printErrors writes the diagnostic.Faults in err to w and returns ErrPrinted. It returns other errors unchanged.
+// printErrors writes the strict.ConfigErrors in err to w and returns ErrPrinted. It returns other errors unchanged.
 func printErrors(w io.Writer, err error) error {
-	var errs diagnostic.Faults
+	var errs strict.ConfigErrors
 	if !errors.As(err, &errs) {
 		return err
 	}

@@ -15,19 +15,17 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/config"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/value"
-	"quorumta/node/founding/salvage"
-	"quorumta/node/founding/setup"
-	"quorumta/node/keys/enroll"
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/node/recovery"
+	"quorumta/node/setup"
 	"quorumta/queue/event"
 )
 
 // wireCluster opens the node's storage and cluster membership.
 func (n *node) wireCluster() error {
 	f := n.file
-	if err := salvage.Check(f.Data); err != nil {
+	if err := recovery.Check(f.Data); err != nil {
 		return err
 	}
 	firstDir := setup.FirstStartDir(f)
@@ -49,10 +47,10 @@ func (n *node) wireCluster() error {
 		Listen:        f.Cluster.Listen,
 		Members:       seedAddresses(f.Cluster.Members, first.Members, f.Node),
 		FirstStart:    firstStartOptions(first),
-		ClusterID:     setup.Founding(first, f),
+		ClusterID:     setup.FirstStartClusterID(first, f),
 		Shards:        f.Cluster.Shards,
 		Replication:   f.Cluster.Replicas,
-		Level:         event.Newest,
+		Level:         event.NewestVersion,
 		Dir:           f.Data,
 		FS:            n.machine.disk,
 		Network:       n.machine.network,
@@ -74,13 +72,13 @@ func (n *node) wireCluster() error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(n.wireAuthority(own), salvage.Tidy(f.Data), setup.KeepOwner(f.Data, n.ca)); err != nil {
+	if err := errors.Join(n.wireAuthority(own), recovery.Tidy(f.Data), setup.RecordDataCA(f.Data, n.ca)); err != nil {
 		return err
 	}
 	if first.Cluster == "" {
 		return nil
 	}
-	err = setup.KeepFirstStart(firstDir, f.Data)
+	err = setup.MoveFirstStart(firstDir, f.Data)
 	if err != nil && firstDir != filepath.Dir(f.Path()) { // a key directory may be read-only
 		n.log.Warn("cannot remove the first-start file; if this node loses its data, it will start with an empty queue", "error", err)
 		return nil
@@ -141,14 +139,14 @@ func (n *node) formatVersion() int { return max(1, n.cluster.Map().Level) }
 // due within five seconds.
 const bootstrapWait = 3 * time.Second
 
-// roster adapts the node's cluster to enroll.Roster. The cluster must be open when its methods are called.
-type roster struct{ *node }
+// enrollMembership adapts the node's cluster to setup.Membership. The cluster must be open when its methods are called.
+type enrollMembership struct{ *node }
 
-// ClusterID implements enroll.Roster.
-func (r roster) ClusterID() string { return r.cluster.ClusterID() }
+// ClusterID implements setup.Membership.
+func (r enrollMembership) ClusterID() string { return r.cluster.ClusterID() }
 
-// Members implements enroll.Roster.
-func (r roster) Members() map[string]string {
+// Members implements setup.Membership.
+func (r enrollMembership) Members() map[string]string {
 	m := r.cluster.Map()
 	if len(m.Members) == 0 {
 		return maps.Clone(r.file.Cluster.Members)
@@ -156,22 +154,22 @@ func (r roster) Members() map[string]string {
 	return m.Addresses()
 }
 
-// Redeem implements enroll.Roster.
-func (r roster) Redeem(ctx context.Context, secret []byte, m enroll.Member) error {
+// Redeem implements setup.Membership.
+func (r enrollMembership) Redeem(ctx context.Context, secret []byte, m setup.JoiningMember) error {
 	if err := r.retryWhileBootstrapping(ctx, func(now control.Map) error { return checkWitnessSupport(now, toControlMember(m)) }); err != nil {
 		return err
 	}
 	return r.cluster.RedeemToken(ctx, secret, toControlMember(m))
 }
 
-// Join implements enroll.Roster.
-func (r roster) Join(ctx context.Context, m enroll.Member) error {
+// Join implements setup.Membership.
+func (r enrollMembership) Join(ctx context.Context, m setup.JoiningMember) error {
 	return r.cluster.Join(ctx, toControlMember(m))
 }
 
 // retryWhileBootstrapping calls decide with the cluster map, and retries for up to bootstrapWait while it
 // returns control.ErrBootstrapping.
-func (r roster) retryWhileBootstrapping(ctx context.Context, decide func(control.Map) error) error {
+func (r enrollMembership) retryWhileBootstrapping(ctx context.Context, decide func(control.Map) error) error {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapWait)
 	defer cancel()
 	for {
@@ -199,7 +197,7 @@ func checkWitnessSupport(m control.Map, x control.Member) error {
 }
 
 // toControlMember converts a joining member to its cluster map entry.
-func toControlMember(m enroll.Member) control.Member {
+func toControlMember(m setup.JoiningMember) control.Member {
 	return control.Member{Name: m.Name, Incarnation: m.Incarnation, Address: m.Address, Version: m.Version, Level: m.Level, Certified: m.Certified, Issued: m.Issued, Zone: m.Zone, Witness: m.Witness}
 }
 
@@ -207,39 +205,39 @@ func toControlMember(m enroll.Member) control.Member {
 // back.
 func storeMemoryLimit(f *config.File) int64 {
 	if f.Cluster.Witness {
-		return storeMemory / 6
+		return storeMemoryBytes / 6
 	}
-	return storeMemory
+	return storeMemoryBytes
 }
 
 // joinServices returns the web UI and the HTTP API in the configuration file at path, for a joining node.
-func joinServices(path, name string) ([]enroll.Service, error) {
-	own, shared, err := scope.Read(path)
+func joinServices(path, name string) ([]setup.ServiceTemplate, error) {
+	own, shared, err := config.ReadParts(path)
 	if err != nil {
 		return nil, err
 	}
-	text, _ := scope.Merge(own, shared, "")
-	f, err := config.Inspect(text, path, name)
+	text, _ := config.MergeParts(own, shared, "")
+	f, err := config.DecodeLeniently(text, path, name)
 	if err != nil {
 		return nil, err
 	}
-	return enroll.Services(f, text)
+	return setup.ServiceTemplates(f, text)
 }
 
-// patternForJoin implements enroll.Registrar.Pattern.
-func (n *node) patternForJoin() (*enroll.Pattern, error) {
+// patternForJoin implements setup.JoinServer.Pattern.
+func (n *node) patternForJoin() (*setup.ConfigTemplate, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), bootstrapWait)
 	defer cancel()
 	shared, err := n.pushes.TextForJoin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return joinPattern(n.file, n.running.Load(), shared)
+	return joinTemplate(n.file, n.running.Load(), shared)
 }
 
-// joinPattern returns the configuration template for a node that joins through this one. f is the
+// joinTemplate returns the configuration template for a node that joins through this one. f is the
 // configuration with which this node started; the settings that a reload changes come from running.
-func joinPattern(f, running *config.File, shared []byte) (_ *enroll.Pattern, err error) {
+func joinTemplate(f, running *config.File, shared []byte) (_ *setup.ConfigTemplate, err error) {
 	mode := fs.ModePerm
 	for _, name := range f.Files() { // their contents are merged into one file
 		info, err := os.Stat(name)
@@ -249,7 +247,7 @@ func joinPattern(f, running *config.File, shared []byte) (_ *enroll.Pattern, err
 		mode &= info.Mode().Perm()
 	}
 	_, domain, _ := strings.Cut(f.Hostname, ".")
-	p := &enroll.Pattern{Domain: domain, Shared: string(shared), Mode: uint32(mode), ManagedBy: running.Cluster.ManagedBy, TLS: tlsForJoin(running)}
+	p := &setup.ConfigTemplate{Domain: domain, Shared: string(shared), Mode: uint32(mode), ManagedBy: running.Cluster.ManagedBy, TLS: tlsForJoin(running)}
 	if p.Services, err = joinServices(f.Path(), f.Node); err != nil {
 		return nil, err
 	}
@@ -266,11 +264,11 @@ func joinPattern(f, running *config.File, shared []byte) (_ *enroll.Pattern, err
 		p.LogKeep = f.Cluster.LogKeep.String()
 	}
 	for _, l := range running.Listeners {
-		more := enroll.Ways(&l)
+		more := setup.ListenerSettings(&l)
 		if f.ACME.HasCertificate(l.Certificate) { // other certificates are local files
 			more["certificate"] = strconv.Quote(l.Certificate)
 		}
-		p.Listeners = append(p.Listeners, enroll.Listener{Name: l.Name, Address: l.Address, TLS: l.TLSMode(), Proxy: l.Proxy, Extensions: l.Extensions, More: more})
+		p.Listeners = append(p.Listeners, setup.ListenerTemplate{Name: l.Name, Address: l.Address, TLS: l.TLSMode(), Proxy: l.Proxy, Extensions: l.Extensions, More: more})
 	}
 	return p, nil
 }

@@ -1,5 +1,5 @@
 // Package node builds the components of one node from its configuration, runs them, and shuts them down
-// without losing mail. Load, Check and Session use the same construction without starting a node.
+// without losing mail. Load, Check and TestSession use the same construction without starting a node.
 //
 // One goroutine wires, reloads and stops the node. A reload applies a configuration completely or not at all.
 // Each component runs in its own goroutine.
@@ -11,42 +11,35 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"quorumta/admin"
+	"quorumta/admin/alert"
+	"quorumta/admin/api"
 	"quorumta/cluster"
+	"quorumta/config"
 	"quorumta/delivery"
-	"quorumta/delivery/loopguard"
 	"quorumta/delivery/route"
-	"quorumta/internal/admin"
-	"quorumta/internal/admin/alert"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/fallbackqueue"
-	"quorumta/internal/mailflow"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/security/login/lockout"
-	"quorumta/internal/system/encryption/keysource"
-	"quorumta/internal/system/memo"
-	"quorumta/internal/system/pressure"
-	"quorumta/internal/telemetry"
-	"quorumta/node/applications"
-	"quorumta/node/archive"
-	"quorumta/node/counting"
-	"quorumta/node/internal/domaincheck"
-	"quorumta/node/internal/drift"
-	"quorumta/node/internal/floating"
-	"quorumta/node/internal/hopcheck"
-	"quorumta/node/internal/notify"
-	"quorumta/node/internal/retention"
-	"quorumta/node/internal/withdrawal"
-	"quorumta/node/keys/acme"
-	"quorumta/node/keys/certificate"
-	"quorumta/node/keys/exchange"
-	"quorumta/node/keys/tokens"
+	"quorumta/internal/encryption"
+	"quorumta/internal/memo"
+	"quorumta/internal/pressure"
+	"quorumta/node/backup"
+	"quorumta/node/certs"
+	"quorumta/node/counters"
+	"quorumta/node/domaincheck"
+	"quorumta/node/hopcheck"
+	"quorumta/node/notify"
+	"quorumta/node/oauth"
+	"quorumta/node/pki"
 	"quorumta/node/readiness"
-	"quorumta/node/security"
-	"quorumta/node/viewing"
+	"quorumta/node/retention"
+	"quorumta/node/rollout"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/queue"
+	"quorumta/queue/fallback"
+	"quorumta/security/login"
 	"quorumta/smtp"
+	"quorumta/telemetry"
+	"quorumta/telemetry/mailflow"
 )
 
 // node holds the components of one node, grouped by subject.
@@ -60,26 +53,26 @@ type node struct {
 	// These fields hold the components that accept mail.
 	smtp *smtp.Server
 	// fallback holds the mail of clients that never retry while the cluster cannot commit.
-	fallback *fallbackqueue.Queue
+	fallback *fallback.Queue
 	// readiness decides whether the node should be given new mail.
 	readiness  *readiness.Monitor
-	withdrawal *withdrawal.Monitor
+	withdrawal *readiness.WithdrawalMonitor
 	// floating observes the floating address.
-	floating *floating.Monitor
+	floating *readiness.FloatingMonitor
 	// listeners holds the current listeners. A reload replaces them and signals listenersChanged.
 	listeners        atomic.Pointer[listenerSet]
 	listenersChanged chan struct{}
 	// listenerCerts are the certificates presented to mail clients. acmeCerts manages those issued through
 	// ACME.
-	listenerCerts certificate.Listeners
-	acmeCerts     *acme.Keeper
+	listenerCerts certs.Listeners
+	acmeCerts     *certs.ACMEManager
 	// applications is the HTTP API port, or nil.
-	applications *applications.Port
+	applications *apiListener
 	// counters are the cluster-wide rate limit counters.
-	counters counting.Shared
+	counters counters.Shared
 	// lockouts tracks failed logins, and loginGuard applies the failed-login rate limits.
-	lockouts   lockout.Table
-	loginGuard atomic.Pointer[counting.Guard]
+	lockouts   login.Lockout
+	loginGuard atomic.Pointer[counters.Guard]
 	// filters holds the filter metrics.
 	filters *filter.Meters
 	// routers and callouts verify recipients before they are accepted.
@@ -90,18 +83,18 @@ type node struct {
 	delivery *delivery.Deliverer
 	ruleBuilder
 	// loopGuard recognizes the addresses of the cluster's own listeners.
-	loopGuard *loopguard.Guard
+	loopGuard *route.LoopGuard
 	// hopCheck tries next hops without sending mail.
 	hopCheck *hopcheck.Checker
 	// security provides the outbound TLS policies.
-	security *security.Security
+	security *outboundTLS
 	// tokens holds the OAuth tokens for next hops.
-	tokens *tokens.Keeper
+	tokens *oauth.Keeper
 
 	// These fields hold the components that serve operators.
 	admin        *admin.Server
 	adminOptions admin.Options
-	webUI        *viewing.Services
+	webUI        *webServices
 	records      admin.Records
 	// activity records what applications do, for the alerts about them.
 	activity *alert.Activity
@@ -110,7 +103,7 @@ type node struct {
 	// retention holds the cluster's limits on how long data is retained.
 	retention *retention.Keeper
 	// archive serves backups.
-	archive *archive.Archive
+	archive *backup.Service
 	// notifier sends alert notifications.
 	notifier *notify.Notifier
 
@@ -118,11 +111,11 @@ type node struct {
 	//
 	// clusterCert is the node's certificate, which authority renews. ca is the hash of the configured CA
 	// certificate.
-	clusterCert *certificate.Certificate
+	clusterCert *certs.Certificate
 	ca          [sha256.Size]byte
-	authority   *exchange.Exchange
+	authority   *pki.Rotator
 	// keySource holds the keys for encryption at rest.
-	keySource *keysource.Loader
+	keySource *encryption.KeyLoader
 
 	// These fields hold the state that a reload replaces or compares against.
 	//
@@ -132,16 +125,16 @@ type node struct {
 	// certificatesMatch says whether listenerCerts has the certificates of loaded. It has the same owner.
 	certificatesMatch bool
 	// lastReload is the result of the last successful reload.
-	lastReload atomic.Pointer[api.Reloaded]
+	lastReload atomic.Pointer[api.ReloadResponse]
 	// running is the same configuration for other goroutines. drift compares its files with the other nodes'.
 	running atomic.Pointer[config.File]
-	drift   *drift.Monitor
+	drift   *rollout.DriftMonitor
 	// tlsKeys caches the result of neededTLSKeys.
 	tlsKeys atomic.Pointer[tlsKeys]
 	// domains checks the DNS records of our domains.
 	domains *domaincheck.Monitor
 	// pushes handles cluster-wide configuration pushes.
-	pushes pushes
+	pushes pushState
 	// configured is closed once the node may handle mail with its configuration. See watchCatchUp.
 	configured chan struct{}
 	// env holds the networks and lists for expressions. grace is how long /readyz fails before the listeners

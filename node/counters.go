@@ -1,14 +1,14 @@
 package node
 
 import (
-	"quorumta/node/counting"
+	"quorumta/node/counters"
 	"quorumta/smtp"
-	"quorumta/smtp/rates"
+	"quorumta/smtp/rules"
 )
 
 // wireCounters creates the cluster-wide rate limit counters.
 func (n *node) wireCounters() (err error) {
-	n.counters, err = counting.Of(n.cluster, n.file.Data, n.queue.Time, n.log, n.telemetry.Meter("counters"))
+	n.counters, err = counters.Of(n.cluster, n.file.Data, n.queue.Time, n.log, n.telemetry.Meter("counters"))
 	if err == nil {
 		n.counters.Offer(n.admin)
 	}
@@ -17,8 +17,8 @@ func (n *node) wireCounters() (err error) {
 
 // installLoginGuard wraps the node's logins in the failed-login limits of t, and shares the guard with the web
 // UI.
-func (n *node) installLoginGuard(t *rates.Table) smtp.Logins {
-	g := counting.NewGuard(n.logins, t, n.counters, &n.lockouts, n.resolver.LookupAddr, n.log)
+func (n *node) installLoginGuard(t *rules.RateTable) smtp.Logins {
+	g := counters.NewGuard(n.logins, t, n.counters, &n.lockouts, n.resolver.LookupAddr, n.log)
 	n.loginGuard.Store(g)
 	return g
 }

@@ -9,19 +9,16 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/admin"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin"
-	"quorumta/node/founding/setup"
-	"quorumta/node/keys/authority"
-	"quorumta/node/keys/certificate"
-	"quorumta/node/keys/enroll"
-	"quorumta/node/keys/exchange"
-	"quorumta/node/keys/keyring"
+	"quorumta/node/certs"
+	"quorumta/node/pki"
+	"quorumta/node/setup"
 )
 
 // clusterTLS holds the keyring and TLS settings that a starting node has loaded.
 type clusterTLS struct {
-	ring *keyring.Ring
+	ring *pki.Keyring
 	// mutual is used on both sides of a connection. ca is the configured CA certificate in DER.
 	mutual *tls.Config
 	ca     []byte
@@ -31,15 +28,15 @@ type clusterTLS struct {
 // CA.
 func (n *node) openCredentials() (c clusterTLS, err error) {
 	f := n.file
-	if c.ring, err = keyring.Open(f.Data, f.Cluster.TLS.CA, f.Cluster.TLS.CAKey); errors.Is(err, keyring.ErrDamaged) {
+	if c.ring, err = pki.OpenKeyring(f.Data, f.Cluster.TLS.CA, f.Cluster.TLS.CAKey); errors.Is(err, pki.ErrCredentialsDamaged) {
 		n.log.Error("stored cluster credentials are damaged; using the certificate from cluster.tls (issue a new one if other nodes reject it)", "error", err)
 	} else if err != nil {
 		return c, err
 	}
 	own := f.Cluster.TLS
-	n.clusterCert, err = certificate.New(own.Cert, own.Key, n.log)
+	n.clusterCert, err = certs.Load(own.Cert, own.Key, n.log)
 	if err != nil && c.ring.Finish(own.Cert, own.Key) {
-		n.clusterCert, err = certificate.New(own.Cert, own.Key, n.log)
+		n.clusterCert, err = certs.Load(own.Cert, own.Key, n.log)
 	}
 	if err != nil {
 		return c, err
@@ -51,18 +48,18 @@ func (n *node) openCredentials() (c clusterTLS, err error) {
 	if c.mutual, err = n.clusterCert.Mutual(f.Cluster.TLS.CA); err != nil {
 		return c, err
 	}
-	if c.ca, err = authority.ReadCertificate(f.Cluster.TLS.CA); err != nil {
+	if c.ca, err = pki.ReadCertificate(f.Cluster.TLS.CA); err != nil {
 		return c, err
 	}
 	n.ca = sha256.Sum256(c.ca)
 	n.adminOptions = admin.Options{Socket: f.Admin.Socket, Listen: f.Admin.Listen, TLS: c.mutual, Log: n.log}
-	return c, setup.CheckOwner(f.Data, n.ca)
+	return c, setup.CheckDataCA(f.Data, n.ca)
 }
 
 // newRegistrar returns the handler for join requests.
-func (n *node) newRegistrar(c clusterTLS) *enroll.Registrar {
-	return &enroll.Registrar{
-		Roster: roster{n}, Signer: c.ring.Signer,
+func (n *node) newRegistrar(c clusterTLS) *setup.JoinServer {
+	return &setup.JoinServer{
+		Roster: enrollMembership{n}, Signer: c.ring.Signer,
 		Signers: func(ctx context.Context) []string { return n.authority.Signers(ctx) },
 		Admits:  func(cert control.Certificate) bool { return n.cluster.Admits(cert) },
 		Roots: func() *x509.CertPool {
@@ -79,7 +76,7 @@ func (n *node) newRegistrar(c clusterTLS) *enroll.Registrar {
 
 // wireAuthority sets up certificate renewal, CA rotation and the signing of administrator certificates.
 func (n *node) wireAuthority(c clusterTLS) error {
-	e := &exchange.Exchange{Node: n.cluster, Ring: c.ring, Shown: func() *x509.Certificate { return n.clusterCert.Fresh().Leaf }, Configured: c.ca, Hosts: advertisedHosts(n.file)}
+	e := &pki.Rotator{Node: n.cluster, Ring: c.ring, Shown: func() *x509.Certificate { return n.clusterCert.Fresh().Leaf }, Configured: c.ca, Hosts: advertisedHosts(n.file)}
 	e.Log, e.CertFile, e.KeyFile = n.log, n.file.Cluster.TLS.Cert, n.file.Cluster.TLS.Key
 	var err error
 	e.Count, err = n.telemetry.Meter("raft").Int64Counter("quorumta_raft_certificate_renewals",

@@ -7,16 +7,16 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/admin"
+	"quorumta/admin/alert"
 	"quorumta/delivery/site"
-	"quorumta/internal/admin"
-	"quorumta/internal/admin/alert"
-	"quorumta/internal/mailflow"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
-	queueoffice "quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/search"
+	"quorumta/telemetry/mailflow"
 )
 
 // listDeadLetters implements alert.Options.DeadLetters.
@@ -30,7 +30,7 @@ func (n *node) listDeadLetters(ctx context.Context) (letters []alert.DeadLetter,
 		}
 		return nil
 	})
-	if errors.Is(err, queueoffice.ErrTooNew) { // this format version has no dead letters
+	if errors.Is(err, leader.ErrTooNew) { // this format version has no dead letters
 		return nil, nil
 	}
 	return letters, err
@@ -44,7 +44,7 @@ func (n *node) describeDeadLetter(m *query.Retained) alert.DeadLetter {
 		d.Application = accepted.Owner().String()
 	}
 	recipients := search.Recipients(m.History.Records, nil, time.Time{})
-	addresses := admin.Recipients(m.History.Records)
+	addresses := admin.HistoryRecipients(m.History.Records)
 	for _, i := range m.Recipients {
 		d.Recipients = append(d.Recipients, crc32.ChecksumIEEE([]byte(mail.Fold(addresses[i]))))
 	}

@@ -5,17 +5,17 @@ import (
 	"path/filepath"
 	"slices"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/diagnostic"
-	"quorumta/node/internal/gate"
-	"quorumta/node/internal/relaycheck"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/strict"
+	"quorumta/node/relaycheck"
+	"quorumta/node/reload"
 	"quorumta/node/rollout"
 )
 
 // lint returns the defects of the configuration f that fd describes, and the warnings about entries that cannot work as
 // they are written. It reads every table.
-func (fd *findings) lint(f *config.File) (defects, warnings []diagnostic.Finding) {
+func (fd *dryRunResult) lint(f *config.File) (defects, warnings []strict.Finding) {
 	if f.Cluster.Witness { // it handles no mail
 		return nil, nil
 	}
@@ -31,7 +31,7 @@ func (fd *findings) lint(f *config.File) (defects, warnings []diagnostic.Finding
 
 // relayFindings returns the open relays, and the mistakes that have nearly the same effect. A mistake that affects
 // several listeners is reported once.
-func (fd *findings) relayFindings(f *config.File) (found []diagnostic.Finding) {
+func (fd *dryRunResult) relayFindings(f *config.File) (found []strict.Finding) {
 	if fd.clients == nil {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (fd *findings) relayFindings(f *config.File) (found []diagnostic.Finding) {
 			mistakes = analysis.MistakesBehindOpening
 		}
 		for _, x := range mistakes(&l) {
-			if !slices.ContainsFunc(found, func(other diagnostic.Finding) bool { return other.Key == x.Key && other.Harmful == x.Harmful }) {
+			if !slices.ContainsFunc(found, func(other strict.Finding) bool { return other.Key == x.Key && other.Harmful == x.Harmful }) {
 				found = append(found, x)
 			}
 		}
@@ -55,7 +55,7 @@ func (fd *findings) relayFindings(f *config.File) (found []diagnostic.Finding) {
 const maxStatusDefects = 20
 
 // listDefects adds the defects of the running configuration to c.
-func listDefects(c *api.Configuration, g *gate.Gate) {
+func listDefects(c *api.Configuration, g *reload.Validator) {
 	path := g.Path()
 	all := g.Defects()
 	c.DefectCount = len(all)
@@ -70,11 +70,11 @@ func listDefects(c *api.Configuration, g *gate.Gate) {
 	}
 }
 
-// judgeVersion returns a defectJudge that stores in found how a pushed version differs from the running configuration.
+// judgeVersion returns a defectSelector that stores in found how a pushed version differs from the running configuration.
 // It returns the open relays too, because the gate reports those that are new, and an alert the others.
-func (n *node) judgeVersion(q rollout.Candidate, found *rollout.Defects) defectJudge {
-	return func(f *config.File, defects []diagnostic.Finding) []diagnostic.Finding {
-		var added []diagnostic.Finding
+func (n *node) judgeVersion(q rollout.Candidate, found *rollout.Defects) defectSelector {
+	return func(f *config.File, defects []strict.Finding) []strict.Finding {
+		var added []strict.Finding
 		if !q.Stored {
 			added, found.Known = n.pushes.gate.JudgeVersion(f, defects, q.Authored)
 		}

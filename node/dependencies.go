@@ -9,22 +9,22 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/delivery/verify"
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/dns"
-	"quorumta/internal/policy"
-	"quorumta/internal/system/dependency"
+	"quorumta/dns"
+	"quorumta/internal/errutil"
 	"quorumta/mail"
-	"quorumta/node/internal/withdrawal"
-	"quorumta/node/rules"
+	"quorumta/node/compile"
+	"quorumta/node/readiness"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/smtp"
 )
 
 // wireWithdrawal creates the monitor of the services that this node needs to accept mail.
 func (n *node) wireWithdrawal() {
-	n.withdrawal = withdrawal.New(withdrawal.Options{
+	n.withdrawal = readiness.NewWithdrawalMonitor(readiness.WithdrawalOptions{
 		Registry: n.cluster,
 		Call:     n.cluster.Call,
 		Peers:    n.servingPeers,
@@ -63,54 +63,54 @@ func (n *node) checkResources() error {
 }
 
 // exhaustedResources returns the resources that this node has lacked for longer than a brief peak.
-func (n *node) exhaustedResources() (ids []dependency.ID) {
+func (n *node) exhaustedResources() (ids []errutil.Dependency) {
 	if n.memory.Exhausted() {
-		ids = append(ids, dependency.ID{Kind: dependency.Resource, Name: "memory"})
+		ids = append(ids, errutil.Dependency{Kind: errutil.DependencyResource, Name: "memory"})
 	}
 	if n.files.Exhausted() {
-		ids = append(ids, dependency.ID{Kind: dependency.Resource, Name: "file descriptors"})
+		ids = append(ids, errutil.Dependency{Kind: errutil.DependencyResource, Name: "file descriptors"})
 	}
 	return ids
 }
 
 // requiredDependencies returns the exhausted resources, and the filters whose failure defers mail.
-func (n *node) requiredDependencies() []dependency.ID {
+func (n *node) requiredDependencies() []errutil.Dependency {
 	if self, _ := n.cluster.Map().Member(n.cluster.Name()); self.Quiet || self.Witness {
 		return nil
 	}
 	ids := n.exhaustedResources()
 	for _, f := range n.filters.Chain() {
 		if !f.FailOpen {
-			ids = append(ids, dependency.ID{Kind: dependency.Filter, Name: f.Name})
+			ids = append(ids, errutil.Dependency{Kind: errutil.DependencyFilter, Name: f.Name})
 		}
 	}
 	return ids
 }
 
 // probeDependency checks a service of the running configuration.
-func (n *node) probeDependency(ctx context.Context, id dependency.ID) error {
+func (n *node) probeDependency(ctx context.Context, id errutil.Dependency) error {
 	switch id.Kind {
-	case dependency.Filter:
+	case errutil.DependencyFilter:
 		for _, f := range n.filters.Chain() {
 			if f.Name == id.Name {
 				return f.Probe(ctx)
 			}
 		}
-	case dependency.Resource:
+	case errutil.DependencyResource:
 		return n.checkResources()
-	case dependency.Lookup:
+	case errutil.DependencyLookup:
 		return n.directories.Probe(ctx, id.Name)
-	case dependency.Login:
+	case errutil.DependencyAuthBackend:
 		return n.logins.Probe(ctx, id.Name)
-	case dependency.PolicyService:
+	case errutil.DependencyPolicyService:
 		return n.callouts.services.Probe(ctx, id.Name)
 	}
-	return dependency.ErrNotConfigured
+	return errutil.ErrDependencyNotConfigured
 }
 
 // newSample returns a sample of a client's transaction.
-func newSample(c event.Client, from, to string) withdrawal.Sample {
-	return withdrawal.Sample{Listener: c.Listener, IP: c.IP, Helo: c.Helo, Login: c.Login, TLS: c.TLS != "", From: from, To: to}
+func newSample(c event.Client, from, to string) readiness.Sample {
+	return readiness.Sample{Listener: c.Listener, IP: c.IP, Helo: c.Helo, Login: c.Login, TLS: c.TLS != "", From: from, To: to}
 }
 
 // sampleAccepted implements smtp.Options.Accepted.
@@ -119,7 +119,7 @@ func (n *node) sampleAccepted(c event.Client, from, to mail.Address) {
 }
 
 // sampleDeferred passes a rejection on to the withdrawal monitor if it is temporary.
-func (n *node) sampleDeferred(r *smtp.Refusal) {
+func (n *node) sampleDeferred(r *smtp.Rejection) {
 	if !strings.HasPrefix(r.Reply, "4") || r.Stage == "auth" || r.App != "" {
 		return
 	}
@@ -133,25 +133,25 @@ func (n *node) sampleDeferred(r *smtp.Refusal) {
 
 // trySample runs a sample through the running configuration. It bypasses the caches of DNS answers and recipient
 // callouts, which would hide a failure.
-func (n *node) trySample(ctx context.Context, s withdrawal.Sample) withdrawal.Outcome {
+func (n *node) trySample(ctx context.Context, s readiness.Sample) readiness.SampleOutcome {
 	f := n.running.Load()
 	i := slices.IndexFunc(f.Listeners, func(l value.Listener) bool { return l.Name == s.Listener })
 	if i < 0 {
-		return withdrawal.Unknown
+		return readiness.SampleUnknown
 	}
-	settings, err := rules.DNS(f)
+	settings, err := compile.DNS(f)
 	if err != nil {
-		return withdrawal.Unknown
+		return readiness.SampleUnknown
 	}
 	resolver, err := dns.New(settings, 0, noop.Meter{})
 	if err != nil {
-		return withdrawal.Unknown
+		return readiness.SampleUnknown
 	}
 	defer resolver.Close()
 	log := slog.New(slog.DiscardHandler)
 	p, err := n.buildSamplePolicy(f, resolver, log)
 	if err != nil {
-		return withdrawal.Unknown
+		return readiness.SampleUnknown
 	}
 	l := toSMTPListener(f, &f.Listeners[i])
 	return runSampleSession(ctx, smtp.Options{
@@ -173,30 +173,30 @@ func (n *node) buildSamplePolicy(f *config.File, resolver *dns.Resolver, log *sl
 	}
 	p.Looks.Filters = n.filters.Chain()
 	p.Looks.Routers = func() smtp.Routers { return n.routers.Load() }
-	p.ClientNames = rules.UsesClientName(f)
+	p.ClientNames = compile.UsesClientName(f)
 	clients := &callouts{hops: verify.NewHops(n.delivery.Hops()), services: n.callouts.services}
 	p.Sources = newPolicySources(resolver, p.Rewrites, n.routers.Load, clients, log)
 	p.Sources.SenderVerified = n.callouts.hops.Sender // the cache spares other organizations' servers
-	p.Sources.Used = func(context.Context, string, *policy.Facts) (int64, error) { return 0, nil }
+	p.Sources.Used = func(context.Context, string, *policy.Input) (int64, error) { return 0, nil }
 	return p, nil
 }
 
-// blameRouterLookups wraps a query that runs the routers, so that its error names the lookup that failed. Routers
+// annotateLookupFailures wraps a query that runs the routers, so that its error names the lookup that failed. Routers
 // return only a reply. Their tables are queried with ctx, and their conditions through facts.Queries.
-func blameRouterLookups[T any](query func(context.Context, *policy.Facts) (T, error)) func(context.Context, *policy.Facts) (T, error) {
-	return func(ctx context.Context, facts *policy.Facts) (T, error) {
+func annotateLookupFailures[T any](query func(context.Context, *policy.Input) (T, error)) func(context.Context, *policy.Input) (T, error) {
+	return func(ctx context.Context, facts *policy.Input) (T, error) {
 		earlier := len(facts.Queries.Completed())
-		recorded, recorder := dependency.Record(ctx)
+		recorded, recorder := errutil.RecordDependencies(ctx)
 		result, err := query(recorded, facts)
 		if err == nil {
 			return result, nil
 		}
 		if id, ok := recorder.Last(); ok {
-			return result, dependency.Blame(ctx, id, err)
+			return result, errutil.WrapDependency(ctx, id, err)
 		}
 		for _, q := range facts.Queries.Completed()[earlier:] {
-			if id, ok := dependency.Cause(q.Err); ok {
-				return result, dependency.Blame(ctx, id, err)
+			if id, ok := errutil.FailedDependency(q.Err); ok {
+				return result, errutil.WrapDependency(ctx, id, err)
 			}
 		}
 		return result, err

@@ -3,9 +3,9 @@ package node
 import (
 	"fmt"
 
-	"quorumta/internal/admin/webui"
-	"quorumta/internal/config"
-	"quorumta/internal/system/pressure"
+	"quorumta/admin/webui"
+	"quorumta/config"
+	"quorumta/internal/pressure"
 )
 
 // baseDescriptors is roughly how many file descriptors a node uses without clients.

@@ -1,9 +1,9 @@
 package node
 
 import (
-	"quorumta/internal/admin"
-	"quorumta/internal/config"
-	"quorumta/node/internal/domaincheck"
+	"quorumta/admin"
+	"quorumta/config"
+	"quorumta/node/domaincheck"
 )
 
 // wireDomainCheck sets up the check of our domains' DNS records.

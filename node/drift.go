@@ -4,15 +4,15 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/node/internal/drift"
-	"quorumta/node/rules"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/node/compile"
+	"quorumta/node/rollout"
 )
 
 // wireDrift sets up the comparison of local files between the nodes.
 func (n *node) wireDrift() (err error) {
-	n.drift, err = drift.New(drift.Options{Node: n.cluster, Config: n.running.Load, Needs: originalNeeds, Pushed: n.pushes.Prescribed, Meter: n.telemetry.Meter("config")})
+	n.drift, err = rollout.NewDriftMonitor(rollout.DriftOptions{Node: n.cluster, Config: n.running.Load, Needs: originalFileRefs, Pushed: n.pushes.Prescribed, Meter: n.telemetry.Meter("config")})
 	n.admin.SetDrift(func(ctx context.Context) *api.Drift {
 		if n.cluster.Restricted() { // the full nodes would refuse to answer
 			return nil
@@ -23,11 +23,13 @@ func (n *node) wireDrift() (err error) {
 }
 
 // listFiles returns the inventory of a configuration.
-func listFiles(f *config.File) drift.Inventory { return drift.List(f, originalNeeds(f)) }
+func listFiles(f *config.File) rollout.Inventory {
+	return rollout.ListInventory(f, originalFileRefs(f))
+}
 
-// originalNeeds is like rules.Needs, but names the rejected files instead of their last good copies.
-func originalNeeds(f *config.File) []config.Need {
-	needs := rules.Needs(f)
+// originalFileRefs is like compile.Needs, but names the rejected files instead of their last good copies.
+func originalFileRefs(f *config.File) []config.FileRef {
+	needs := compile.Needs(f)
 	for i := range needs {
 		needs[i].Path = config.OriginalPath(needs[i].Path)
 	}
@@ -36,18 +38,18 @@ func originalNeeds(f *config.File) []config.Need {
 
 // listPushedFiles returns the inventory of the configuration at path, which is being pushed. A file that the
 // running configuration already lacks does not count as required, so that it cannot block an unrelated change.
-func (n *node) listPushedFiles(path string) drift.Inventory {
+func (n *node) listPushedFiles(path string) rollout.Inventory {
 	f, err := readConfig(path, config.Options{Node: n.file.Node, Memo: &n.memo})
 	if err != nil {
 		return nil // the check has reported it
 	}
 	lacking := map[string]bool{}
 	for _, x := range listFiles(n.running.Load()) {
-		lacking[x.Name] = x.State != drift.Present && x.Required
+		lacking[x.Name] = x.State != rollout.FilePresent && x.Required
 	}
 	all := listFiles(f)
 	for i := range all {
-		all[i].Required = all[i].Required && !(lacking[all[i].Name] && all[i].State != drift.Present)
+		all[i].Required = all[i].Required && !(lacking[all[i].Name] && all[i].State != rollout.FilePresent)
 	}
 	return all
 }
@@ -72,7 +74,7 @@ func (n *node) hasToken(ctx context.Context, secret []byte) bool {
 	}
 }
 
-// neededFiles implements enroll.Registrar.Files.
+// neededFiles implements setup.JoinServer.Files.
 func (n *node) neededFiles(isNew, witness bool) []string {
 	if witness && n.cluster.Map().Encrypted() {
 		return nil // it gets no settings that need files

@@ -15,42 +15,41 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/config"
+	"quorumta/config/strict"
 	"quorumta/delivery/route"
-	"quorumta/internal/config"
-	"quorumta/internal/config/diagnostic"
-	"quorumta/internal/system/textfile"
-	"quorumta/internal/system/validity"
-	"quorumta/node/founding/readable"
-	"quorumta/node/internal/notify"
-	"quorumta/node/internal/relaycheck"
-	"quorumta/node/internal/runas"
-	"quorumta/node/keys/authority"
-	"quorumta/node/rules"
+	"quorumta/internal/textfile"
+	"quorumta/internal/tlsutil"
+	"quorumta/node/compile"
+	"quorumta/node/notify"
+	"quorumta/node/pki"
+	"quorumta/node/relaycheck"
+	"quorumta/node/sandbox"
 	"quorumta/smtp"
-	decide "quorumta/smtp/rules"
+	"quorumta/smtp/rules"
 )
 
-// findings are the results of dryRun.
-type findings struct {
+// dryRunResult are the results of dryRun.
+type dryRunResult struct {
 	// fatal errors prevent the node from starting.
-	fatal diagnostic.Faults
+	fatal strict.ConfigErrors
 	// deferred errors let the node start but make mail fail.
-	deferred diagnostic.Faults
+	deferred strict.ConfigErrors
 	// emptyFiles has warnings about empty files.
 	emptyFiles []string
 	// openListeners describes the open relays, by the name of the listener.
 	openListeners map[string]string
-	// olderOpenings is gate.Findings.OlderOpenings.
+	// olderOpenings is reload.Findings.OlderOpenings.
 	olderOpenings map[string]map[relaycheck.Version]string
 	// opened holds the tables, and clients the compiled policy. Either is nil after a fatal error.
-	opened  *rules.Opened
-	clients *decide.Clients
+	opened  *compile.Opened
+	clients *rules.Clients
 }
 
 // dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
 // and contacts no server. tables, which may be nil, supplies the tables that are already loaded.
-func dryRun(f *config.File, tables *rules.Directories) findings {
-	x := findings{openListeners: map[string]string{}, olderOpenings: map[string]map[relaycheck.Version]string{}}
+func dryRun(f *config.File, tables *compile.Directories) dryRunResult {
+	x := dryRunResult{openListeners: map[string]string{}, olderOpenings: map[string]map[relaycheck.Version]string{}}
 	x.fatal = slices.Clone(config.CertificateErrors(f))
 	x.checkRules(f, tables)
 	x.checkClusterTLS(f)
@@ -58,26 +57,26 @@ func dryRun(f *config.File, tables *rules.Directories) findings {
 	for i, c := range f.Certificates {
 		x.checkKeyPair(f, "certificates["+strconv.Itoa(i)+"]", c.Cert, c.Key)
 	}
-	x.deferred = append(x.deferred, rules.LazyLoadErrors(f)...)
+	x.deferred = append(x.deferred, compile.LazyLoadErrors(f)...)
 	x.deferred = append(x.deferred, notify.CheckFiles(f)...)
 	return x
 }
 
 // checkHostFiles adds the errors that show only on the node's host: an unusable file of encryption keys, and paths that
 // the systemd unit hides.
-func (fd *findings) checkHostFiles(f *config.File) {
+func (fd *dryRunResult) checkHostFiles(f *config.File) {
 	if f.Encryption.KeyFile != "" {
-		if _, err := runas.KeySource(f).Load(context.Background()); err != nil {
+		if _, err := sandbox.KeySource(f).Load(context.Background()); err != nil {
 			fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt("encryption.key_file", err.Error()))...)
 		}
 	}
-	for _, b := range readable.Sandboxed(f, rules.Needs) {
+	for _, b := range sandbox.BlockedPaths(f, compile.Needs) {
 		fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt(b.Key, b.Path+" "+b.Reason))...)
 	}
 }
 
 // checkRules compiles the delivery rules and the policy, and checks for an open relay.
-func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
+func (fd *dryRunResult) checkRules(f *config.File, tables *compile.Directories) {
 	m := ruleBuilder{directories: tables}
 	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
 	built, err := m.build(f, env)
@@ -103,7 +102,7 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 }
 
 // checkOpenRelay records the listeners that are open relays under the policy.
-func (fd *findings) checkOpenRelay(f *config.File, p *smtp.Policy) {
+func (fd *dryRunResult) checkOpenRelay(f *config.File, p *smtp.Policy) {
 	for _, l := range f.Listeners {
 		if warning := relaycheck.Warning(f, p.Clients, &l); warning != "" {
 			fd.openListeners[l.Name] = warning
@@ -113,7 +112,7 @@ func (fd *findings) checkOpenRelay(f *config.File, p *smtp.Policy) {
 }
 
 // holdWarnings returns warnings about holds that end in a refusal.
-func (fd *findings) holdWarnings(f *config.File) []string {
+func (fd *dryRunResult) holdWarnings(f *config.File) []string {
 	if fd.clients == nil {
 		return nil
 	}
@@ -122,8 +121,8 @@ func (fd *findings) holdWarnings(f *config.File) []string {
 
 // locateError converts err to faults with a position in the file. An error without one is located by the
 // router that it names.
-func locateError(f *config.File, err error) diagnostic.Faults {
-	var errs diagnostic.Faults
+func locateError(f *config.File, err error) strict.ConfigErrors {
+	var errs strict.ConfigErrors
 	if errors.As(err, &errs) {
 		return errs
 	}
@@ -138,12 +137,12 @@ func locateError(f *config.File, err error) diagnostic.Faults {
 	if errors.As(f.ErrorAt(path, err.Error()), &errs) {
 		return errs
 	}
-	return diagnostic.Faults{{File: f.Path(), Line: 1, Column: 1, Message: err.Error()}}
+	return strict.ConfigErrors{{File: f.Path(), Line: 1, Column: 1, Message: err.Error()}}
 }
 
 // checkKeyPair loads a certificate and key and records any problem. Empty files are only a warning, since a
 // configuration may be checked before its certificates exist.
-func (fd *findings) checkKeyPair(f *config.File, path, cert, key string) (pair tls.Certificate, ok bool) {
+func (fd *dryRunResult) checkKeyPair(f *config.File, path, cert, key string) (pair tls.Certificate, ok bool) {
 	if cert == "" || f.HasStandIn(path+".key") || f.HasStandIn(path+".cert") || fd.warnIfEmpty(cert) || fd.warnIfEmpty(key) {
 		return pair, false
 	}
@@ -152,14 +151,14 @@ func (fd *findings) checkKeyPair(f *config.File, path, cert, key string) (pair t
 		fd.fatal = append(fd.fatal, locateError(f, f.ErrorAt(path+".cert", err.Error()))...)
 		return pair, false
 	}
-	if err := validity.Check(pair.Leaf, time.Now()); err != nil {
+	if err := tlsutil.CheckValidity(pair.Leaf, time.Now()); err != nil {
 		fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt(path+".cert", cert+": "+err.Error()))...)
 	}
 	return pair, true
 }
 
 // warnIfEmpty reports whether a file is empty, and records a warning once per file.
-func (fd *findings) warnIfEmpty(path string) bool {
+func (fd *dryRunResult) warnIfEmpty(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() > 0 {
 		return false
@@ -175,7 +174,7 @@ func (fd *findings) warnIfEmpty(path string) bool {
 }
 
 // checkClusterTLS checks the node's cluster certificate, the CA and the CA key.
-func (fd *findings) checkClusterTLS(f *config.File) {
+func (fd *dryRunResult) checkClusterTLS(f *config.File) {
 	if f.HasStandIn("cluster.tls") {
 		return
 	}
@@ -186,7 +185,7 @@ func (fd *findings) checkClusterTLS(f *config.File) {
 	}
 	roots, err := textfile.Roots(t.CA)
 	if err == nil {
-		_, err = authority.ReadCertificate(t.CA)
+		_, err = pki.ReadCertificate(t.CA)
 	}
 	if err != nil {
 		fd.fatal = append(fd.fatal, locateError(f, f.ErrorAt("cluster.tls.ca", err.Error()))...)
@@ -199,7 +198,7 @@ func (fd *findings) checkClusterTLS(f *config.File) {
 		}
 	}
 	if t.CAKey != "" && !fd.warnIfEmpty(t.CAKey) {
-		if _, err := authority.Load(t.CA, t.CAKey); err != nil {
+		if _, err := pki.LoadAuthority(t.CA, t.CAKey); err != nil {
 			fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt("cluster.tls.ca_key", err.Error()))...)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/internal/config/scope"
-	"quorumta/node/keys/enroll"
+	"quorumta/config"
+	"quorumta/node/setup"
 )
 
 // registerEncryptionMetrics exports the conditions under which encryption needs an administrator.
@@ -54,10 +54,10 @@ func (n *node) registerEncryptionMetrics() error {
 	return nil
 }
 
-// encryptionSection returns the value of enroll.Pattern.Encryption for the configuration at path. Relative paths and
+// encryptionSection returns the value of setup.ConfigTemplate.Encryption for the configuration at path. Relative paths and
 // environment variables stay as they are written.
 func encryptionSection(path string) (string, error) {
-	own, _, err := scope.Read(path)
+	own, _, err := config.ReadParts(path)
 	if err != nil {
 		return "", err
 	}
@@ -82,12 +82,12 @@ func encryptionSection(path string) (string, error) {
 
 // restrictPattern removes from the template for a joining witness the source of the keys, and what else it must not
 // get while encryption is on.
-func (n *node) restrictPattern(p *enroll.Pattern) error {
+func (n *node) restrictPattern(p *setup.ConfigTemplate) error {
 	p.Encryption = ""
 	if !n.cluster.Map().Encrypted() {
 		return nil
 	}
-	shared, err := scope.Parse([]byte(p.Shared))
+	shared, err := config.ParseSharedPart([]byte(p.Shared))
 	if err == nil {
 		shared, err = shared.ForWitness()
 	}

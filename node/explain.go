@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"time"
 
+	"quorumta/admin"
+	"quorumta/admin/api"
 	"quorumta/delivery/explain"
-	"quorumta/internal/admin"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 )
 

@@ -6,14 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/lookups"
-	decide "quorumta/smtp/rules"
+	"quorumta/config"
+	"quorumta/smtp/rules"
 )
 
 func TestOpenRelayCheckIsRepeatedOnlyAfterAChange(t *testing.T) {
 	dir := t.TempDir()
-	f := &config.File{Lookups: []lookups.Lookup{
+	f := &config.File{Lookups: []config.Lookup{
 		{Dir: filepath.Join(dir, "folder")},
 		{File: filepath.Join(dir, "${domain}.txt")},
 		{File: filepath.Join(dir, "optional"), Optional: true},
@@ -22,11 +21,11 @@ func TestOpenRelayCheckIsRepeatedOnlyAfterAChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	checks := 0
-	cache := exposureCache{find: func(*config.File, *decide.Clients) []exposure {
+	cache := exposureCache{find: func(*config.File, *rules.Clients) []relayExposure {
 		checks++
 		return nil
 	}}
-	clients, now := &decide.Clients{}, time.Now()
+	clients, now := &rules.Clients{}, time.Now()
 	expectOneCheck := func(change string) {
 		checks = 0
 		for range 5 {
@@ -38,7 +37,7 @@ func TestOpenRelayCheckIsRepeatedOnlyAfterAChange(t *testing.T) {
 		}
 	}
 	expectOneCheck("the start")
-	clients = &decide.Clients{}
+	clients = &rules.Clients{}
 	expectOneCheck("a reload")
 	for i, name := range []string{"folder/sub/key", "folder/sub/key", "a.example.txt", "optional"} {
 		if err := os.WriteFile(filepath.Join(dir, name), make([]byte, i), 0o600); err != nil {

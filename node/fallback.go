@@ -12,11 +12,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
+	"quorumta/config/value"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/config/value"
-	"quorumta/internal/fallbackqueue"
 	"quorumta/mail"
 	"quorumta/node/readiness"
+	"quorumta/queue/fallback"
 	"quorumta/queue/intake"
 	"quorumta/smtp"
 )
@@ -26,7 +26,7 @@ const fallbackLinger = 2 * time.Second
 
 // wireFallback opens the fallback queue. A node has one even if no listener uses it, since it may hold earlier mail.
 func (n *node) wireFallback() (err error) {
-	n.fallback, err = fallbackqueue.Open(fallbackqueue.Options{
+	n.fallback, err = fallback.Open(fallback.Options{
 		FS:           n.dataFS(),
 		Data:         n.file.Data,
 		SpoolDir:     filepath.Join(n.file.Data, "spool"),
@@ -38,7 +38,7 @@ func (n *node) wireFallback() (err error) {
 		Eligible:     n.checkFallbackEligible,
 		InContact:    n.reachesQuorum,
 		NotePrefixes: []string{suspension.Suspensions, suspension.ThrottlePrefix, suspension.Reroutes},
-		Deliver: func(ctx context.Context, r *fallbackqueue.Run) bool {
+		Deliver: func(ctx context.Context, r *fallback.Run) bool {
 			return n.delivery.DeliverFallback(ctx, r.Replica, r.Message, r.Recipients, r)
 		},
 		Log:   n.log,
@@ -73,7 +73,7 @@ func (n *node) checkFallbackEligible() error {
 	switch {
 	case n.cluster.Map().Version == 0:
 		return errors.New("this node has never reached a quorum")
-	case n.formatVersion() < fallbackqueue.FormatVersion:
+	case n.formatVersion() < fallback.FormatVersion:
 		return errors.New("fallback_queue is not active yet; run quorumta cluster upgrade finish once all nodes are upgraded")
 	case !n.isConfigured() && n.pushes.RunsUnconfirmed():
 		return errors.New("this node has started with an unconfirmed configuration")
@@ -153,7 +153,7 @@ func (n *node) mentionFallbackMail(err error) error {
 	if !errors.Is(err, cluster.ErrObsolete) {
 		return err
 	}
-	paths, listErr := fallbackqueue.Paths(n.dataFS(), n.file.Data)
+	paths, listErr := fallback.Paths(n.dataFS(), n.file.Data)
 	if len(paths) == 0 {
 		return errors.Join(err, listErr)
 	}
@@ -162,7 +162,7 @@ func (n *node) mentionFallbackMail(err error) error {
 }
 
 // fallbackStore adapts the fallback queue to smtp.Fallback.
-type fallbackStore struct{ *fallbackqueue.Queue }
+type fallbackStore struct{ *fallback.Queue }
 
 // Begin implements smtp.Fallback.
 func (s fallbackStore) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, received func(mail.MessageID) []byte) (smtp.Upload, error) {

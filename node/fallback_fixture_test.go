@@ -18,17 +18,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/fallbackqueue"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/test/nexthop"
-	"quorumta/internal/test/sim"
-	"quorumta/node/founding/setup"
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/internal/encryption"
+	"quorumta/node/setup"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/fallback"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/smtp/smtptest"
+	"quorumta/test/sim"
 )
 
 const (
@@ -111,7 +111,7 @@ func simulateDevicesWith(t *testing.T, change, test func(*deviceSim)) {
 			port, err := s.network.Host("outside").Listen("192.0.2.25:587")
 			s.must(err)
 			defer time.Sleep(2 * time.Minute) // lets the timers of closed connections expire
-			defer (&nexthop.Server{OnRcpt: s.checkRecipient, OnData: s.countArrival, Discard: true}).Serve(t, port)()
+			defer (&smtptest.NextHop{OnRcpt: s.checkRecipient, OnData: s.countArrival, Discard: true}).Serve(t, port)()
 			defer s.close()
 			for _, name := range deviceNodes {
 				s.addDisk(name, stalls.NewDisk())
@@ -148,11 +148,11 @@ func (s *deviceSim) await(what string, done func() bool) {
 
 func (s *deviceSim) writeFiles() {
 	s.must(setup.Write(setup.Plan{
-		Dir: s.dir, Nodes: setup.OnHosts(stageHosts, deviceNodes, 7900), Domain: "corp.example", Now: time.Now(),
+		Dir: s.dir, Nodes: setup.PlanNodesOnHosts(stageHosts, deviceNodes, 7900), Domain: "corp.example", Now: time.Now(),
 		Smarthost: "192.0.2.25:587", Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, FallbackQueue: !s.withoutFallback,
 	}))
 	files := map[string]string{
-		"empty.zone": "@ 60 SOA ns. root. 1 60 60 60 60\n", "keys": encryption.Generate(), "teams": "team@else.example ann@else.example\n",
+		"empty.zone": "@ 60 SOA ns. root. 1 60 60 60 60\n", "keys": encryption.GenerateKey(), "teams": "team@else.example ann@else.example\n",
 	}
 	for _, name := range deviceNodes {
 		text, err := os.ReadFile(filepath.Join(s.dir, name, "quorumta.yaml"))
@@ -297,20 +297,20 @@ func (s *deviceSim) send(node, subject string, lines int, users ...string) error
 	return nil
 }
 
-func (s *deviceSim) checkRecipient(_ nexthop.Message, to string) error {
+func (s *deviceSim) checkRecipient(_ smtptest.Message, to string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case to == "unknown@else.example":
-		return nexthop.Reply("550 5.1.1 User unknown")
+		return smtptest.ReplyError("550 5.1.1 User unknown")
 	case to == "slow@else.example" && s.defers:
-		return nexthop.Reply("450 4.2.0 Mailbox busy")
+		return smtptest.ReplyError("450 4.2.0 Mailbox busy")
 	}
 	return nil
 }
 
 // countArrival counts a message, or a report that quotes it.
-func (s *deviceSim) countArrival(m nexthop.Message) error {
+func (s *deviceSim) countArrival(m smtptest.Message) error {
 	_, rest, _ := strings.Cut(m.Content, "X-Test: ")
 	subject, _, _ := strings.Cut(rest, "\r\n")
 	for _, to := range m.To {
@@ -366,7 +366,7 @@ func (s *deviceSim) violations() (found []string) {
 		if !ok {
 			continue
 		}
-		if slices.Contains(a.Rules, event.FallbackQueue) {
+		if slices.Contains(a.Rules, event.FallbackQueueMarker) {
 			handedOver++
 		}
 		recipients := slices.Clone(a.Envelope.Recipients)
@@ -374,7 +374,7 @@ func (s *deviceSim) violations() (found []string) {
 			switch e := r.Event.(type) {
 			case *event.Expanded:
 				recipients = append(recipients, e.Into[0].Recipient)
-			case *event.Doubted:
+			case *event.InDoubt:
 				for _, n := range e.Recipients {
 					doubts[mailCopy{a.Subject, recipients[n].Address.Local}]++
 				}
@@ -439,7 +439,7 @@ func (d *steppedDisk) step(name, path string) {
 }
 
 func isFallbackPath(path string) bool {
-	return strings.Contains(path, "/data/"+fallbackqueue.Dir) && !strings.Contains(path, ".json")
+	return strings.Contains(path, "/data/"+fallback.Dir) && !strings.Contains(path, ".json")
 }
 
 func (d *steppedDisk) wrap(path string, f vfs.File, err error) (vfs.File, error) {
@@ -494,7 +494,7 @@ func (f steppedFile) Sync() error {
 	d.step("sync", f.path)
 	var syncsMark, skips bool
 	d.sim.locked(func() {
-		syncsMark = d.marked && filepath.Base(f.path) == fallbackqueue.Dir
+		syncsMark = d.marked && filepath.Base(f.path) == fallback.Dir
 		skips = syncsMark && d.sim.skipsMarkSync
 		d.marked = d.marked && !syncsMark
 	})

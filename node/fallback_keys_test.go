@@ -7,16 +7,16 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 // installKeys replaces the key file, and makes all nodes load it.
 func (s *deviceSim) installKeys(text string) {
 	s.must(os.WriteFile(filepath.Join(s.dir, "keys"), []byte(text), 0o600))
 	for _, p := range s.nodes {
-		p.reloadKeys(p.file, new(api.Reloaded))
+		p.reloadKeys(p.file, new(api.ReloadResponse))
 	}
 }
 
@@ -31,7 +31,7 @@ func TestFallbackMailSurvivesAKeyRotation(t *testing.T) {
 		s.locked(func() { s.failsMark = true })
 		s.network.Heal()
 
-		newKey := encryption.Generate()
+		newKey := encryption.GenerateKey()
 		s.installKeys(string(oldKey) + "\n" + newKey)
 		s.await("the new key", func() bool { return n1.cluster.Map().ActiveKey != oldID })
 		time.Sleep(20 * time.Second)

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/fallbackqueue"
 	"quorumta/queue/event"
+	"quorumta/queue/fallback"
 )
 
 // sendSeries sends two messages per second to n1, and returns their subjects once all are acknowledged. Only those of
@@ -56,7 +56,7 @@ func (s *deviceSim) expectNoClaimOfARefusal() {
 func (s *deviceSim) expectNoFallback(prefix string) {
 	for _, history := range s.drain() {
 		a, ok := history[0].Event.(*event.Accepted)
-		if ok && strings.HasPrefix(a.Subject, prefix) && slices.Contains(a.Rules, event.FallbackQueue) {
+		if ok && strings.HasPrefix(a.Subject, prefix) && slices.Contains(a.Rules, event.FallbackQueueMarker) {
 			s.t.Errorf("%s has depended on one disk, although the cluster could commit", a.Subject)
 		}
 	}
@@ -162,13 +162,13 @@ func TestUnreachableShardDelaysNoOtherMail(t *testing.T) {
 		s.network.Partition("n1", "n3")
 		s.await("a reachable shard", func() bool { return n1.queue.Ready() == nil })
 		time.Sleep(2 * time.Second)
-		paths, err := fallbackqueue.Paths(n1.dataFS(), n1.file.Data)
+		paths, err := fallback.Paths(n1.dataFS(), n1.file.Data)
 		s.must(err)
 		if len(paths) == 0 || len(paths) == count {
 			s.t.Fatalf("%d of %d messages are left, want those of some shards", len(paths), count)
 		}
 		for _, path := range paths {
-			f, err := fallbackqueue.ReadFile(n1.dataFS(), path)
+			f, err := fallback.ReadFile(n1.dataFS(), path)
 			s.must(err)
 			if id := f.Groups()[0].ID; n1.cluster.Accepting(id.Shard()) == nil || filepath.Ext(path) != ".mail" {
 				s.t.Errorf("%s (%s) is neither handed over nor left to local delivery", id, filepath.Base(path))

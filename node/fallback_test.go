@@ -14,14 +14,14 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
+	"quorumta/admin/api"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/fallbackqueue"
-	"quorumta/internal/system/totals"
 	"quorumta/queue/event"
-	"quorumta/queue/notes"
-	"quorumta/queue/search/words"
+	"quorumta/queue/fallback"
+	"quorumta/queue/kv"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/totals"
 )
 
 var fallbackSeed = flag.Uint64("fallback.seed", 1, "seed of the faults in TestFallbackQueueWithFlappingQuorum")
@@ -208,7 +208,7 @@ func TestFallbackMailBecomesOrdinaryMail(t *testing.T) {
 		s.must(s.send("n1", "mixed", 30_000, "audited", "held", "tracked", "unknown"))
 		s.expectReceivers("mixed", "audited tracked")
 
-		paths, err := fallbackqueue.Paths(n1.dataFS(), n1.file.Data)
+		paths, err := fallback.Paths(n1.dataFS(), n1.file.Data)
 		if err != nil || len(paths) != 2 || len(n1.fallback.KeysInUse()) != 1 {
 			s.t.Fatalf("got the files %q (%v) with the keys %v, want two with one key", paths, err, n1.fallback.KeysInUse())
 		}
@@ -226,7 +226,7 @@ func TestFallbackMailBecomesOrdinaryMail(t *testing.T) {
 		s.expectReceivers("mixed", "archive audited tracked ups ups") // the success DSN and the bounce
 		s.drain()
 		s.expectReceivers("mixed", "archive audited held tracked ups ups")
-		query, err := words.Parse("to:ann@else.example is:delivered", time.Now())
+		query, err := syntax.Parse("to:ann@else.example is:delivered", time.Now())
 		s.must(err)
 		if found, err := q.Search(ctx, query, "", 10); err != nil || len(found.Messages) != 1 {
 			s.t.Errorf("the search found %+v, %v, want one message", found, err)
@@ -261,7 +261,7 @@ func TestLoneNodeKeepsSuspensionsAndLimits(t *testing.T) {
 		s.start("n1")
 		s.must(s.send("n1", "suspended", 1, "pager"))
 		s.expectReceivers("suspended", "")
-		if err := s.nodes["n1"].queue.Unnote(s.t.Context(), key, "ann", ""); !errors.Is(err, notes.ErrLocalOnly) {
+		if err := s.nodes["n1"].queue.Unnote(s.t.Context(), key, "ann", ""); !errors.Is(err, kv.ErrLocalOnly) {
 			s.t.Fatalf("resuming returned %v", err)
 		}
 		s.expectReceivers("suspended", "pager")

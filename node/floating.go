@@ -6,10 +6,10 @@ import (
 	"net"
 	"path/filepath"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/system/keepalived"
-	"quorumta/node/internal/floating"
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/internal/keepalived"
+	"quorumta/node/readiness"
 )
 
 // packagedConfig is the configuration file that the commands use by default.
@@ -17,9 +17,9 @@ const packagedConfig = defaultConfigDir + "/quorumta.yaml"
 
 // wireFloating creates the monitor of the floating address.
 func (n *node) wireFloating() {
-	o := floating.Options{
+	o := readiness.FloatingOptions{
 		Path:        cmp.Or(n.machine.keepalivedFile, keepalived.InstalledPath),
-		Node:        func() floating.Node { return describeForKeepalived(n.file, n.listeners.Load().configured) },
+		Node:        func() readiness.FloatingNode { return describeForKeepalived(n.file, n.listeners.Load().configured) },
 		AcceptsMail: func() bool { return n.checkFallbackReady() == nil },
 		Stopping:    n.draining.Load,
 		Addresses:   keepalived.LocalAddresses,
@@ -33,13 +33,13 @@ func (n *node) wireFloating() {
 	if n.machine.addresses != nil {
 		o.Addresses = n.machine.addresses
 	}
-	n.floating = floating.New(o)
+	n.floating = readiness.NewFloatingMonitor(o)
 	n.telemetry.OnFallbackCheck(n.floating.RecordCheck)
 }
 
 // describeForKeepalived returns the settings that decide whether a node can hold a floating address.
-func describeForKeepalived(f *config.File, listeners []value.Listener) floating.Node {
-	described := floating.Node{Metrics: f.Admin.Metrics}
+func describeForKeepalived(f *config.File, listeners []value.Listener) readiness.FloatingNode {
+	described := readiness.FloatingNode{Metrics: f.Admin.Metrics}
 	if path, err := filepath.Abs(f.Path()); err == nil && path != packagedConfig {
 		described.Config = path
 	}
@@ -54,13 +54,13 @@ func describeForKeepalived(f *config.File, listeners []value.Listener) floating.
 
 // floatingWarnings warns if this machine's keepalived could not check a node with the configuration f.
 func floatingWarnings(f *config.File) []string {
-	if text := floating.MetricsWarning(keepalived.InstalledPath, describeForKeepalived(f, f.Listeners)); text != "" {
+	if text := readiness.KeepalivedWarning(keepalived.InstalledPath, describeForKeepalived(f, f.Listeners)); text != "" {
 		return []string{text}
 	}
 	return nil
 }
 
-// floatingRouterIDs implements enroll.Registrar.FloatingAddresses.
+// floatingRouterIDs implements setup.JoinServer.FloatingAddresses.
 func (n *node) floatingRouterIDs() map[string]int {
 	ids := map[string]int{}
 	for _, a := range n.floating.Status() {

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/system/keepalived"
-	"quorumta/internal/test/sim"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/internal/keepalived"
+	"quorumta/test/sim"
 )
 
 const stageAddress = "10.0.0.10"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
 )
 
 // addressFault is a failure of the floating address, which must be notified.
@@ -32,15 +32,15 @@ var addressFaults = []addressFault{
 		f.stopKeepalived("n1", "n2", "n3")
 		return func() { f.setUp("n1", "n2", "n3") }
 	}},
-	{"StoppedOnStandby", standbyAlert, "warning", "n3 cannot take", setUpCommand, api.Flowing, func(f *floatingStage) func() {
+	{"StoppedOnStandby", standbyAlert, "warning", "n3 cannot take", setUpCommand, api.VerdictFlowing, func(f *floatingStage) func() {
 		f.stopKeepalived("n3")
 		return func() { f.setUp("n3") }
 	}},
-	{"RenamedInterface", standbyAlert, "warning", "interface eth0 is missing", setUpCommand, api.Flowing, func(f *floatingStage) func() {
+	{"RenamedInterface", standbyAlert, "warning", "interface eth0 is missing", setUpCommand, api.VerdictFlowing, func(f *floatingStage) func() {
 		f.change("n1", func(x *vrrpMachine) { x.device = "ens3" })
 		return func() { f.setUp("n1") }
 	}},
-	{"OtherMetricsPort", standbyAlert, "warning", "admin.metrics is 127.0.0.1:9200", setUpCommand, api.Flowing, func(f *floatingStage) func() {
+	{"OtherMetricsPort", standbyAlert, "warning", "admin.metrics is 127.0.0.1:9200", setUpCommand, api.VerdictFlowing, func(f *floatingStage) func() {
 		f.stops["n3"]()
 		f.change("n3", func(x *vrrpMachine) { x.metrics = "127.0.0.1:9200" })
 		f.start("n3")
@@ -175,7 +175,7 @@ func TestRoutineAddressEventsAreNotNotified(t *testing.T) {
 				event(f)
 				time.Sleep(70 * time.Second)
 				f.await("silence", time.Now(), 0, func() bool { return len(f.addressAlerts("firing"))+len(f.addressAlerts("resolved")) == 0 })
-				if verdict := f.status().Verdict(); verdict != api.Flowing {
+				if verdict := f.status().Verdict(); verdict != api.VerdictFlowing {
 					t.Errorf("the verdict is %q", verdict)
 				}
 			})

@@ -18,13 +18,12 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/system/memo"
-	"quorumta/internal/test/certs"
-	"quorumta/internal/test/testenv"
-	"quorumta/node/dialogue"
-	"quorumta/node/internal/gate"
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/internal/memo"
+	"quorumta/internal/testenv"
+	"quorumta/node/reload"
+	"quorumta/node/testsession"
 )
 
 // inboundSettings holds the sections that decide whose mail is accepted.
@@ -54,7 +53,7 @@ type guardedDirectory struct {
 	*testing.T
 	inboundSettings
 	dir, base string
-	gate      *gate.Gate
+	gate      *reload.Validator
 	// edits counts the changes, and forced those that needed force.
 	edits, forced int
 }
@@ -101,11 +100,11 @@ func newGuardedDirectory(t *testing.T, text, source string) *guardedDirectory {
 			d.write(fmt.Sprint("table", i), "# no entries\n")
 		}
 	}
-	ca := certs.NewCA(t)
+	ca := testenv.NewCA(t)
 	d.write("ca.pem", string(ca.CertPEM))
 	d.write("ca.key", string(ca.KeyPEM))
 	d.write("zone", "@ 60 IN SOA ns ops 1 60 60 60 60\napps 60 IN A 192.0.2.1\nfar 60 IN A 192.0.2.1\ncorp 60 IN A 192.0.2.1\n")
-	d.gate = newGate(d.save(), "", &memo.Store{}, func(f *config.File) gate.Findings { return examineOnHost(f, nil) })
+	d.gate = newValidator(d.save(), "", &memo.Store{}, func(f *config.File) reload.Findings { return inspectOnHost(f, nil) })
 	s, err := d.gate.Select()
 	d.must(err)
 	d.gate.Started(s, slog.New(slog.DiscardHandler))
@@ -119,12 +118,12 @@ func (d *guardedDirectory) apply(edit string) {
 	path := d.save()
 	hazards := d.gate.Hazards(nil, path)
 	install := func(*config.File) error { return nil }
-	err := d.gate.Reload(gate.Reloaded, nil, install)
+	err := d.gate.Reload(reload.TriggerReload, nil, install)
 	if err == nil && len(hazards) == 0 {
 		return
 	}
 	d.forced++
-	d.must(d.gate.Reload(gate.Forced, nil, install))
+	d.must(d.gate.Reload(reload.TriggerForce, nil, install))
 	harmful := d.relaysFor("198.18.7.7", path)
 	if strings.Contains(fmt.Sprint(err), "would stop all mail") {
 		harmful = !d.relaysFor("10.0.0.9", path) && !d.relaysFor("127.0.0.1", path)
@@ -137,7 +136,7 @@ func (d *guardedDirectory) apply(edit string) {
 // relaysFor reports whether an SMTP session from the address gets a foreign recipient accepted. It leaves out delays,
 // greylisting and policy services.
 func (d *guardedDirectory) relaysFor(address, path string) bool {
-	f, err := Load(path, "")
+	f, err := loadConfig(path, "")
 	d.must(err)
 	f.Policy.Connect = slices.DeleteFunc(f.Policy.Connect, func(r value.Rule) bool { return r.Delay != "" })
 	f.Policy.RCPT = slices.DeleteFunc(f.Policy.RCPT, func(r value.Rule) bool { return r.Greylist != 0 || strings.Contains(r.Verdict, "policy_service") })
@@ -150,7 +149,7 @@ func (d *guardedDirectory) relaysFor(address, path string) bool {
 			return false
 		}
 		var out strings.Builder
-		s := Session{File: f, Listener: &l, Name: "far.example", Client: dialogue.Client{Addr: netip.MustParseAddr(address), TLS: true, Written: true}}
+		s := TestSession{File: f, Listener: &l, Name: "far.example", Client: testsession.Client{Addr: netip.MustParseAddr(address), TLS: true, Written: true}}
 		d.must(s.Play(d.Context(), bufio.NewReader(strings.NewReader(script)), &out))
 		return strings.Contains(out.String(), "accepted: from") && !strings.Contains(out.String(), "on hold")
 	})
@@ -226,7 +225,7 @@ func TestGuardsRaiseNoFalseAlarms(t *testing.T) {
 	t.Setenv("RELAY_SENDERS", "corp.example")
 	block := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```")
 	inbound := regexp.MustCompile(`(?m)^(listeners|lookups|  rcpt):`)
-	for _, pattern := range []string{"docs/recipes.md", "deploy/examples/*/quorumta.yaml", "internal/migrate/postfix/testdata/*/quorumta.yaml", "internal/migrate/exim/testdata/*.yaml"} {
+	for _, pattern := range []string{"docs/recipes.md", "deploy/examples/*/quorumta.yaml", "migrate/postfix/testdata/*/quorumta.yaml", "migrate/exim/testdata/*.yaml"} {
 		paths, _ := filepath.Glob("../" + pattern) // the pattern is valid
 		if len(paths) == 0 {
 			t.Errorf("nothing matches %s", pattern)

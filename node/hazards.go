@@ -5,34 +5,33 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/node/internal/hazard"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/node/reload"
 	"quorumta/node/rollout"
 )
 
 // checkHost returns an error if this machine lacks the user or the shared ports of a configuration.
 func (n *node) checkHost(next *config.File) error {
 	open := &config.File{Listeners: n.listeners.Load().all(), Web: n.file.Web, API: n.file.API}
-	return errors.Join(append(hazard.Unavailable(next, open), checkUserExists(next))...)
+	return errors.Join(append(reload.CheckNewAddresses(next, open), checkUserExists(next))...)
 }
 
 // directoryWarnings returns the warnings of the check command about signing keys and local edits.
 func directoryWarnings(f *config.File) []string {
-	lines := hazard.ReadSigningKeys(f).Warnings()
+	lines := reload.ReadSigningKeys(f).Warnings()
 	if f.IsCandidate() {
 		return lines
 	}
-	r := workingcopy.Open(f.Path(), fileset.NewStore(config.PushedFilesDir(f.Path()))).Report()
+	r := store.OpenWorkingCopy(f.Path(), store.NewFileSets(config.PushedFilesDir(f.Path()))).Report()
 	return append(lines, api.NewEdits(r.Unapplied(), r.Saved, r.Ignored).Warnings()...)
 }
 
 // checkManualReload returns an error if the node is managed by pushes, and would ignore an edit in f or its files.
 func (n *node) checkManualReload(f *config.File) error {
 	mode := rollout.Mode(f.Cluster.ManagedBy)
-	if err := n.pushes.CheckReload(mode, f.Digest()); err != nil || mode != rollout.ByPush || f.PushedFiles == "" {
+	if err := n.pushes.CheckReload(mode, f.Digest()); err != nil || mode != rollout.ModePush || f.PushedFiles == "" {
 		return err
 	}
 	if edited := n.pushes.Edits().Edited; len(edited) > 0 {

@@ -1,18 +1,18 @@
 package node
 
 import (
+	"quorumta/admin"
+	"quorumta/config"
 	"quorumta/delivery"
-	"quorumta/internal/admin"
-	"quorumta/internal/config"
-	"quorumta/internal/policy/rewrite"
-	"quorumta/internal/security/loginbudget"
-	"quorumta/node/internal/hopcheck"
-	"quorumta/node/rules"
+	"quorumta/delivery/limit"
+	"quorumta/node/compile"
+	"quorumta/node/hopcheck"
+	"quorumta/policy/rewrite"
 )
 
 // wireHopCheck sets up "test delivery" and the periodic check of next hops, with delivery's first rules.
 func (n *node) wireHopCheck(first delivery.Rules) error {
-	rewrites, err := rules.Rewrites(n.file)
+	rewrites, err := compile.Rewrites(n.file)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (n *node) setHopCheckRules(f *config.File, r delivery.Rules, rewrites rewri
 }
 
 // loginBudget returns the budget of failed logins that delivery, checks and alert mail share.
-func (n *node) loginBudget() *loginbudget.Budget { return n.delivery.Hops().Sites.Logins() }
+func (n *node) loginBudget() *limit.LoginBudget { return n.delivery.Hops().Sites.Logins() }
 
 // deliveringPeers returns the names of the other running members that are not witnesses.
 func (n *node) deliveringPeers() (names []string) {

@@ -8,13 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/policy/lookup"
+	"quorumta/admin/api"
 	"quorumta/mail"
-	"quorumta/node/forecast"
-	"quorumta/node/internal/impact"
+	"quorumta/node/compile"
+	"quorumta/node/preview"
 	"quorumta/node/rollout"
-	"quorumta/node/rules"
+	"quorumta/policy/lookup"
 	"quorumta/queue/query"
 )
 
@@ -26,7 +25,7 @@ const (
 )
 
 // summarizeImpact replays the latest mail through a configuration that is about to be applied.
-func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.ImpactAnswer, error) {
+func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.ImpactResponse, error) {
 	deadline := time.Now().Add(time.Duration(q.Milliseconds) * time.Millisecond)
 	p, err := n.pushes.Propose(ctx, []byte(q.Text))
 	if err != nil {
@@ -40,7 +39,7 @@ func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.I
 		}
 	}
 	if p.SameSettings && len(p.Local) == 0 {
-		return &api.ImpactAnswer{}, nil
+		return &api.ImpactResponse{}, nil
 	}
 	if !n.pushes.summarizing.TryLock() {
 		return nil, errors.New("the node is still previewing another change")
@@ -53,15 +52,15 @@ func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.I
 	if p.SameSettings { // a change of tables alone needs no consent
 		summary.Losses = nil
 	}
-	return &api.ImpactAnswer{Impact: summary, Version: p.Version}, nil
+	return &api.ImpactResponse{Impact: summary, Version: p.Version}, nil
 }
 
 // replayLatest returns the effects of p on as much of the latest mail as it can replay before the deadline. gaps
-// is as for impact.Summarize.
+// is as for preview.Summarize.
 func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline time.Time, gaps []string) (*api.Impact, error) {
-	o := forecast.Options{
+	o := preview.Options{
 		Queue: n.queue, Refusals: n.records.Rejections, Since: n.queue.HistoryBegins(), Until: n.queue.Time(),
-		Tell: func(*api.ForecastPart) error { return nil }, Deadline: deadline, MaxRejections: impactMessages,
+		Tell: func(*api.PreviewPart) error { return nil }, Deadline: deadline, MaxRejections: impactMessages,
 	}
 	ids, err := n.queue.NewestIDs(ctx, o.Until, impactMessages)
 	if err != nil {
@@ -88,7 +87,7 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 	}
 	defer o.Tomorrow.Close()
 	o.Earlier = n.earlierConfigs(p.Current.Digest, lookup.NewBudget(impactQueries))
-	result, err := forecast.Replay(ctx, o)
+	result, err := preview.Replay(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -96,20 +95,20 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 		return nil, api.ErrImpactTimeout
 	}
 	gaps = append(gaps, result.Gaps()...)
-	changesVerdicts := func(s rules.Setting) bool { return s.Section() == "policy" || s.Section() == "rates" }
-	if rules.Discards(c.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
+	changesVerdicts := func(s compile.Setting) bool { return s.Section() == "policy" || s.Section() == "rates" }
+	if compile.Discards(c.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
 		gaps = append(gaps, "mail that the current rules discard cannot be replayed, so the effect on it is unknown")
 	}
-	return impact.Summarize(result.Forecast, gaps), nil
+	return preview.Summarize(result.Preview, gaps), nil
 }
 
 // historyFrom is the history from one message onward.
 type historyFrom struct {
-	forecast.History
+	preview.History
 	first mail.MessageID
 }
 
-// Histories implements forecast.History.
+// Histories implements preview.History.
 func (h historyFrom) Histories(ctx context.Context, s query.Span, f func(*query.History) error) ([]uint16, error) {
 	s.From = max(s.From, h.first)
 	return h.History.Histories(ctx, s, f)

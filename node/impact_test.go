@@ -8,9 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy/lookup"
-	"quorumta/node/forecast"
-	"quorumta/node/internal/impact"
+	"quorumta/node/preview"
+	"quorumta/policy/lookup"
 	"quorumta/queue/event"
 )
 
@@ -49,7 +48,7 @@ func TestImpactSummary(t *testing.T) {
 		{edit, "is unknown, because these settings are not evaluated: header_edits[strip]", false},
 	} {
 		result := f.preview(t, "", test.settings, nil)
-		got := impact.Summarize(result.Forecast, result.Gaps())
+		got := preview.Summarize(result.Preview, result.Gaps())
 		text := strings.Join(got.Lines, "\n")
 		if first := got.Lines[min(1, len(got.Lines)-1)]; got.Harmful != test.harmful || !strings.Contains(first, test.first) {
 			t.Errorf("%s: harmful = %v, want %v and first %q:\n%s", test.settings, got.Harmful, test.harmful, test.first, text)
@@ -105,7 +104,7 @@ func TestImpactLosses(t *testing.T) {
 		{routers("", `mx: {}`), plain, ""},
 	} {
 		result := f.preview(t, test.before, test.after, nil)
-		got := impact.Summarize(result.Forecast, result.Gaps())
+		got := preview.Summarize(result.Preview, result.Gaps())
 		if losses := strings.Join(got.Losses, "\n"); got.Changed == 0 || (losses == "") != (test.loss == "") || !strings.Contains(losses, test.loss) {
 			t.Errorf("from %s to %s: losses = %q, want %q in a change:\n%s", test.before, test.after, losses, test.loss, strings.Join(got.Lines, "\n"))
 		}
@@ -133,7 +132,7 @@ func TestImpactWithUnrecordedContent(t *testing.T) {
 		{content, "", "is unknown", 0, 2},
 	} {
 		result := f.preview(t, test.before, test.after, nil)
-		got := impact.Summarize(result.Forecast, result.Gaps())
+		got := preview.Summarize(result.Preview, result.Gaps())
 		text := strings.Join(got.Lines, "\n")
 		if got.Changed != test.changed || got.Unknown != test.unknown || got.Harmful != (test.changed > 0) || !strings.Contains(text, test.want) {
 			t.Errorf("%s: summary = %+v, want %d changed, %d unknown and %q", test.after, got, test.changed, test.unknown, test.want)
@@ -165,15 +164,15 @@ func TestImpactLimitsDatabaseQueries(t *testing.T) {
 		`rcpt: [{name: x, if: 'lookups.db.get(rcpt.address) != ""', do: reject}]`,
 		`routers: [{name: x, if: 'lookups.db.get(rcpt.address) != ""', accept: drop}]`,
 	} {
-		result := f.preview(t, table, table+use, func(o *forecast.Options) {
+		result := f.preview(t, table, table+use, func(o *preview.Options) {
 			n := new(node)
-			n.listeners.Store(listenersOf(o.Tomorrow.File))
+			n.listeners.Store(newListenerSet(o.Tomorrow.File))
 			if o.Tomorrow, err = n.newLimitedPreviewConfig(o.Tomorrow.File, lookup.NewBudget(10)); err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(o.Tomorrow.Close)
 		})
-		got := impact.Summarize(result.Forecast, result.Gaps())
+		got := preview.Summarize(result.Preview, result.Gaps())
 		if got.Changed != 0 || got.Unknown != 80 || got.Complete || !strings.Contains(got.Lines[0], "partly unknown") {
 			t.Errorf("%s: summary = %+v, want 80 unknown decisions and no change", use, got)
 		}
@@ -185,11 +184,11 @@ func TestImpactStopsAtDeadline(t *testing.T) {
 	t.Parallel()
 	f := newPreviewFixture(t)
 	f.previewMail(t)
-	result := f.preview(t, "", "", func(o *forecast.Options) {
+	result := f.preview(t, "", "", func(o *preview.Options) {
 		o.Deadline = time.Now()
 		o.MaxRejections = impactMessages
 	})
-	got := impact.Summarize(result.Forecast, result.Gaps())
+	got := preview.Summarize(result.Preview, result.Gaps())
 	if !result.TimedOut || got.Complete || !strings.Contains(strings.Join(got.Lines, "\n"), "time ran out") {
 		t.Errorf("timed out = %v, summary = %+v; want an incomplete result", result.TimedOut, got)
 	}

@@ -6,16 +6,16 @@ import (
 	"log/slog"
 	"time"
 
+	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/delivery/route"
 	"quorumta/delivery/verify"
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/dns"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/rewrite"
-	"quorumta/internal/security/mailauth/authresults"
-	"quorumta/node/counting"
-	"quorumta/node/rules"
+	"quorumta/dns"
+	"quorumta/node/compile"
+	"quorumta/node/counters"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
+	"quorumta/security/authresults"
 	"quorumta/smtp"
 )
 
@@ -51,7 +51,7 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 	if err != nil {
 		return p, err
 	}
-	if err = counting.Bound(&p, f, n.counters); err != nil {
+	if err = counters.Bound(&p, f, n.counters); err != nil {
 		return p, err
 	}
 	p.Rcpt = listeners.acceptLocalPrograms(p.Rcpt)
@@ -59,7 +59,7 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 		return p, err
 	}
 	p.Looks.Routers = func() smtp.Routers { return n.routers.Load() }
-	p.ClientNames, p.Sources = rules.UsesClientName(f), newPolicySources(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
+	p.ClientNames, p.Sources = compile.UsesClientName(f), newPolicySources(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
 	p.Sources.Used, p.Sources.Changing = p.Rates.Used, n.directories.Changing
 	return p, nil
 }
@@ -67,18 +67,18 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 // buildInspection builds the filters, recorded headers and sender authentication of f. Sender authentication
 // is enabled only if the configuration uses it.
 func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Time, log *slog.Logger) (l smtp.Inspection, err error) {
-	if l.Filters, err = rules.Filters(f, log); err != nil {
+	if l.Filters, err = compile.Filters(f, log); err != nil {
 		return l, err
 	}
-	l.Kept = rules.ReferencedHeaders(f)
+	l.Kept = compile.ReferencedHeaders(f)
 	wanted := f.Policy.Results
 	if wanted == "" {
 		wanted = "false"
 	}
-	if l.Results, err = f.Env().Condition(wanted, config.ResultFacts()...); err != nil {
+	if l.Results, err = f.Env().Condition(wanted, config.AuthResultsVariableGroups()...); err != nil {
 		return l, fmt.Errorf("policy.authentication_results: %w", err)
 	}
-	if f.Policy.Results != "" || rules.UsesSenderAuth(f) {
+	if f.Policy.Results != "" || compile.UsesSenderAuth(f) {
 		l.Vouch = authresults.New(authresults.Options{Resolver: resolver, Hostname: f.Hostname, Now: now})
 	}
 	return l, nil
@@ -87,8 +87,8 @@ func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Tim
 // newPolicySources returns the lookups available to rules: DNS, the current routers and callouts. A recipient
 // is rewritten before it is verified, as it would be on acceptance.
 func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers func() *route.Table, clients *callouts, log *slog.Logger) policy.Sources {
-	lists := &dns.Lists{Resolver: resolver, Log: log}
-	accepted := func(facts *policy.Facts) (*policy.Facts, error) {
+	lists := &dns.DNSBLs{Resolver: resolver, Log: log}
+	accepted := func(facts *policy.Input) (*policy.Input, error) {
 		f := *facts
 		if rewrites.In(rewrite.EnvelopeTo) {
 			steps, err := rewrites.Rewrite(facts, f.Rcpt, rewrite.EnvelopeTo, true)
@@ -104,7 +104,7 @@ func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers fu
 	s := policy.Sources{
 		AcceptsMail: resolver.AcceptsMail,
 		Listed:      lists.Listed,
-		Rejection: func(ctx context.Context, facts *policy.Facts) (string, error) {
+		Rejection: func(ctx context.Context, facts *policy.Input) (string, error) {
 			f, err := accepted(facts)
 			if err != nil {
 				return "", err
@@ -113,7 +113,7 @@ func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers fu
 		},
 	}
 	clients.addSources(&s, accepted)
-	s.Rejection = blameRouterLookups(s.Rejection)
-	s.Verified = blameRouterLookups(s.Verified)
+	s.Rejection = annotateLookupFailures(s.Rejection)
+	s.Verified = annotateLookupFailures(s.Verified)
 	return s
 }

@@ -20,11 +20,11 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/test/nexthop"
-	"quorumta/internal/test/sim"
-	"quorumta/node/founding/setup"
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/node/setup"
+	"quorumta/smtp/smtptest"
+	"quorumta/test/sim"
 )
 
 // stageSecret is the smarthost's password, a part of each URL, and the subject of all mail.
@@ -94,8 +94,8 @@ func (s *stage) open(stalls *sim.Stalls) {
 	s.edits = stageEdits
 	names := slices.Sorted(maps.Keys(stageHosts))
 	s.must(setup.Write(setup.Plan{
-		Dir: s.dir, Nodes: setup.OnHosts(stageHosts, names, 7900), Domain: "corp.example", Postmaster: "ops@corp.example", Now: time.Now(),
-		Smarthost: "192.0.2.25:587", Login: &setup.Login{User: "relay@corp.example", Password: []byte(stageSecret)},
+		Dir: s.dir, Nodes: setup.PlanNodesOnHosts(stageHosts, names, 7900), Domain: "corp.example", Postmaster: "ops@corp.example", Now: time.Now(),
+		Smarthost: "192.0.2.25:587", Login: &setup.SmarthostLogin{User: "relay@corp.example", Password: []byte(stageSecret)},
 		Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 	}))
 	s.startAll(stalls, names)
@@ -238,7 +238,7 @@ func (s *stage) startServers() {
 	s.must(err)
 	webPort, err := s.network.Host("outside").Listen("192.0.2.80:80")
 	s.must(err)
-	hop := &nexthop.Server{InsecureAuth: true, RequireAuth: true, OnLogin: s.checkLogin, OnRcpt: s.checkRecipient, OnData: s.recordMail, Discard: true}
+	hop := &smtptest.NextHop{InsecureAuth: true, RequireAuth: true, OnLogin: s.checkLogin, OnRcpt: s.checkRecipient, OnData: s.recordMail, Discard: true}
 	stopHop := hop.Serve(s.t, mailPort)
 	web := &http.Server{Handler: s}
 	go func() { _ = web.Serve(webPort) }()
@@ -280,9 +280,9 @@ func (s *stage) checkLogin(_, password string) error {
 }
 
 // checkRecipient returns the smarthost's reply to RCPT.
-func (s *stage) checkRecipient(_ nexthop.Message, to string) error {
+func (s *stage) checkRecipient(_ smtptest.Message, to string) error {
 	if strings.Contains(to, "unknown") {
-		return nexthop.Reply("550 5.1.1 User unknown")
+		return smtptest.ReplyError("550 5.1.1 User unknown")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -290,7 +290,7 @@ func (s *stage) checkRecipient(_ nexthop.Message, to string) error {
 }
 
 // recordMail counts the bounces and stores the notifications that reach the smarthost.
-func (s *stage) recordMail(m nexthop.Message) error {
+func (s *stage) recordMail(m smtptest.Message) error {
 	_, encoded, _ := strings.Cut(m.Content, "\r\n\r\n")
 	s.mu.Lock()
 	defer s.mu.Unlock()

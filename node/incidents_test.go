@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/test/nexthop"
-	"quorumta/internal/test/sim"
+	"quorumta/smtp/smtptest"
+	"quorumta/test/sim"
 )
 
 var allIncidents = flag.Bool("incidents", false, "stage all incidents, instead of those in stagedByDefault")
@@ -44,13 +44,13 @@ type incident struct {
 }
 
 var incidents = []incident{
-	{name: "ExpiredPassword", alert: "QuorumtaNextHopRefuses", cause: "has expired", verdict: api.NotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
+	{name: "ExpiredPassword", alert: "QuorumtaNextHopRefuses", cause: "has expired", verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
 		return s.setReply(&s.loginReply, "535 5.7.8 The password "+stageSecret+" has expired")
 	}},
-	{name: "SmarthostRejects", alert: "QuorumtaNextHopRefuses", cause: "Relay access denied", verdict: api.NotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
+	{name: "SmarthostRejects", alert: "QuorumtaNextHopRefuses", cause: "Relay access denied", verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
 		return s.setReply(&s.rcptReply, "554 5.7.1 Relay access denied")
 	}},
-	{name: "SmarthostDefers", alert: "QuorumtaNextHopDefers", cause: "Lookup failure", verdict: api.NotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
+	{name: "SmarthostDefers", alert: "QuorumtaNextHopDefers", cause: "Lookup failure", verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
 		return s.setReply(&s.rcptReply, "451 4.3.0 Lookup failure")
 	}},
 	{name: "FirewalledNode", alert: "QuorumtaNodeCannotDeliver", cause: "n1 cannot deliver", begin: func(s *stage) func() {
@@ -269,7 +269,7 @@ func (s *stage) wasMailed(label, cause string) bool {
 
 // setReply changes one of the smarthost's replies until the returned function is called.
 func (s *stage) setReply(reply *error, line string) func() {
-	s.locked(func() { *reply = nexthop.Reply(line) })
+	s.locked(func() { *reply = smtptest.ReplyError(line) })
 	return func() { s.locked(func() { *reply = nil }) }
 }
 

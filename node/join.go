@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorumta/internal/config"
-	"quorumta/internal/system/textfile"
-	"quorumta/node/keys/enroll"
+	"quorumta/config"
+	"quorumta/internal/textfile"
+	"quorumta/node/setup"
 )
 
 // preparedTTL is how long the result of a preparation waits for the joining node's next request.
@@ -23,7 +23,7 @@ type joinPreparation struct {
 	results  chan error
 }
 
-// prepareJoin implements enroll.Registrar.Prepare. It starts a preparation unless one is running, and waits for the result.
+// prepareJoin implements setup.JoinServer.Prepare. It starts a preparation unless one is running, and waits for the result.
 func (n *node) prepareJoin(ctx context.Context) error {
 	for {
 		select {
@@ -68,8 +68,8 @@ func (n *node) storeForJoin(ctx context.Context) error {
 }
 
 // tlsForJoin returns the keys of the section tls of f that a joining node copies.
-func tlsForJoin(f *config.File) enroll.TLS {
-	section := enroll.TLS{Clients: f.TLS.Clients, AllowServerAuth: f.TLS.AllowServerAuth, ACME: f.TLS.ACME}
+func tlsForJoin(f *config.File) setup.TLSTemplate {
+	section := setup.TLSTemplate{Clients: f.TLS.Clients, AllowServerAuth: f.TLS.AllowServerAuth, ACME: f.TLS.ACME}
 	dir, _ := filepath.Abs(filepath.Dir(f.Path())) // the loader has done the same
 	if name, err := filepath.Rel(dir, f.TLS.Clients); err == nil && filepath.IsLocal(name) {
 		section.Clients = name
@@ -77,7 +77,7 @@ func tlsForJoin(f *config.File) enroll.TLS {
 	return section
 }
 
-// clientCAsForJoin implements enroll.Registrar.ClientCAs. It returns nil if there is no usable file.
+// clientCAsForJoin implements setup.JoinServer.ClientCAs. It returns nil if there is no usable file.
 func (n *node) clientCAsForJoin() []byte {
 	path := n.running.Load().TLS.Clients
 	if path == "" {

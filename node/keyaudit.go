@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
+	"quorumta/admin/audit"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/audit"
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
-// keysLoadedRecord returns the audit record of a reload that has changed a node's keys.
-func keysLoadedRecord(before, after []encryption.KeyID) audit.Record {
+// keysLoadedAuditRecord returns the audit record of a reload that has changed a node's keys.
+func keysLoadedAuditRecord(before, after []encryption.KeyID) audit.Record {
 	return audit.Record{By: audit.System, Action: "encryption keys loaded", Arguments: fmt.Sprintf("keys %v; before %v", after, before)}
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 func TestKeyChangesAreAudited(t *testing.T) {

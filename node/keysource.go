@@ -5,32 +5,31 @@ import (
 	"fmt"
 	"slices"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/encryption/keysource"
-	"quorumta/node/internal/runas"
+	"quorumta/config"
+	"quorumta/internal/encryption"
+	"quorumta/node/sandbox"
 )
 
 // wireKeySource loads the encryption keys. A failure does not stop the node, which must stay available for
 // administration and for its quorums.
 func (n *node) wireKeySource() {
-	n.keySource = keysource.NewLoader(n.log)
+	n.keySource = encryption.NewKeyLoader(n.log)
 	n.keySource.Needed = n.neededKeys
-	_ = n.keySource.Reload(context.Background(), runas.KeySource(n.file)) // logged and retried
+	_ = n.keySource.Reload(context.Background(), sandbox.KeySource(n.file)) // logged and retried
 }
 
-// indispensableKeys returns the needed keys that have not been declared lost.
-func indispensableKeys(m control.Map) []encryption.KeyID {
+// requiredKeys returns the needed keys that have not been declared lost.
+func requiredKeys(m control.Map) []encryption.KeyID {
 	return slices.DeleteFunc(m.NeededKeys(), m.Abandoned)
 }
 
 // neededKeys returns the keys that this node must not drop. The cluster map may not count those of the fallback queue
 // as needed if the node has been unreachable.
 func (n *node) neededKeys() []encryption.KeyID {
-	ids := indispensableKeys(n.cluster.Map())
+	ids := requiredKeys(n.cluster.Map())
 	for _, id := range n.fallback.KeysInUse() {
 		if !slices.Contains(ids, id) {
 			ids = append(ids, id)
@@ -47,16 +46,16 @@ func (n *node) hasKeyOnlyInMemory() bool {
 
 // reloadKeys loads the encryption keys again, and adds the outcome to the result of a reload. A failure does not
 // fail the reload, or an outage of the key manager would block all changes to the configuration.
-func (n *node) reloadKeys(f *config.File, result *api.Reloaded) {
+func (n *node) reloadKeys(f *config.File, result *api.ReloadResponse) {
 	before := n.keySource.Ring().IDs()
-	if err := n.keySource.Reload(context.Background(), runas.KeySource(f)); err != nil {
+	if err := n.keySource.Reload(context.Background(), sandbox.KeySource(f)); err != nil {
 		result.EncryptionError = err.Error()
 	}
 	after := n.keySource.Ring().IDs()
 	if slices.Equal(before, after) {
 		return
 	}
-	n.records.Audit.Submit(keysLoadedRecord(before, after))
+	n.records.Audit.Submit(keysLoadedAuditRecord(before, after))
 	if !slices.Contains(result.Keys, "encryption") {
 		result.Changed, result.Keys = result.Changed+1, append(result.Keys, "encryption")
 	}
@@ -65,7 +64,7 @@ func (n *node) reloadKeys(f *config.File, result *api.Reloaded) {
 // encryptionWarnings loads the keys as a node would. A failing command is only a warning, because it may depend on
 // the node's environment.
 func encryptionWarnings(ctx context.Context, f *config.File) []string {
-	ring, err := runas.KeySource(f).Load(ctx)
+	ring, err := sandbox.KeySource(f).Load(ctx)
 	switch {
 	case err == nil:
 		return missingKeyWarnings(f, ring)
@@ -82,9 +81,9 @@ func missingKeyWarnings(f *config.File, ring *encryption.Ring) (warnings []strin
 	if err != nil || f.Cluster.Witness {
 		return nil
 	}
-	for _, id := range indispensableKeys(m) {
+	for _, id := range requiredKeys(m) {
 		if !slices.Contains(ring.IDs(), id) {
-			warnings = append(warnings, fmt.Sprintf("%s: %v", f.Path(), keysource.StillNeeded(id)))
+			warnings = append(warnings, fmt.Sprintf("%s: %v", f.Path(), encryption.StillNeededError(id)))
 		}
 	}
 	return warnings

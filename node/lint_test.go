@@ -14,8 +14,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/internal/test/testenv"
-	"quorumta/node/founding/setup"
+	"quorumta/internal/testenv"
+	"quorumta/node/setup"
 )
 
 // missingFile captures the path in an error about a file or directory that does not exist.
@@ -56,7 +56,7 @@ func expectNoAdvice(t *testing.T, name, path string) {
 func writeInitFiles(t *testing.T, p setup.Plan) string {
 	t.Helper()
 	p.Dir, p.Domain = filepath.Join(t.TempDir(), "cluster"), "corp.example"
-	p.Nodes = setup.OnOneHost(1, "127.0.0.1", 7900)
+	p.Nodes = setup.PlanNodesOnOneHost(1, "127.0.0.1", 7900)
 	p.Now = time.Now()
 	if err := setup.Write(p); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestInitGetsNoAdvice(t *testing.T) {
 	trusted := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
 	for name, p := range map[string]setup.Plan{
 		"default":   {},
-		"smarthost": {Smarthost: "smtp.isp.example:587", Login: &setup.Login{User: "relay", Password: []byte("sesame\n")}, Postmaster: "ops@corp.example"},
+		"smarthost": {Smarthost: "smtp.isp.example:587", Login: &setup.SmarthostLogin{User: "relay", Password: []byte("sesame\n")}, Postmaster: "ops@corp.example"},
 		"all parts": {Trust: trusted, FallbackQueue: true, Signed: true, Submission: true, Web: true, Mailboxes: true},
 	} {
 		expectNoAdvice(t, name, writeInitFiles(t, p))

@@ -9,10 +9,8 @@ import (
 	"strings"
 	"syscall"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/node/applications"
-	"quorumta/node/sockets"
+	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/smtp"
 )
 
@@ -28,8 +26,8 @@ type listenerSet struct {
 // all returns the configured listeners, followed by the implicit one.
 func (s *listenerSet) all() []value.Listener { return slices.Concat(s.configured, s.implicit) }
 
-// listenersOf returns the listeners that a node with the configuration f runs.
-func listenersOf(f *config.File) *listenerSet {
+// newListenerSet returns the listeners that a node with the configuration f runs.
+func newListenerSet(f *config.File) *listenerSet {
 	return &listenerSet{configured: f.Listeners, implicit: implicitLocalListener(f)}
 }
 
@@ -41,7 +39,7 @@ func (n *node) listenersAfterReload(f *config.File) (*listenerSet, error) {
 		return smtp.TLSMode(l.TLSMode()) != smtp.TLSOff && certs.Server(l.Certificate) == nil
 	}
 	if f.Cluster.Witness == n.file.Cluster.Witness && !slices.ContainsFunc(f.Listeners, lacksCertificate) {
-		return listenersOf(f), nil
+		return newListenerSet(f), nil
 	}
 	current := *n.listeners.Load()
 	for i, l := range current.configured {
@@ -62,7 +60,7 @@ func (n *node) smtpListeners(f *config.File, set *listenerSet) (all []smtp.Liste
 		listener.Config, listener.Clients = certs.Listener(&l), certs.Clients
 		all = append(all, listener)
 	}
-	return append(all, applications.Listener(n.file)...)
+	return append(all, apiSMTPListeners(n.file)...)
 }
 
 // listenerOpener returns the function that opens the listeners of set. If the implicit local socket cannot be
@@ -71,7 +69,7 @@ func (n *node) listenerOpener(set *listenerSet) func(address string) (net.Listen
 	if n.machine.network != nil {
 		return n.machine.network.Listen
 	}
-	open := sockets.Opener(&config.File{Listeners: set.all()})
+	open := newSocketOpener(&config.File{Listeners: set.all()})
 	return func(address string) (net.Listener, error) {
 		l, err := open(address)
 		if err == nil || len(set.implicit) == 0 || address != set.implicit[0].Address {
@@ -79,7 +77,7 @@ func (n *node) listenerOpener(set *listenerSet) func(address string) (net.Listen
 		}
 		n.log.Warn("cannot open the local submission socket; mail from local programs will go through the drop directory, with a delay of a few seconds",
 			"socket", address, "folder", value.DropDir, "error", err)
-		return open(sockets.Inside)
+		return open(inProcessPrefix)
 	}
 }
 
@@ -93,7 +91,7 @@ func (n *node) prepareListeners(f *config.File, set *listenerSet) (*smtp.Listene
 		}
 		switch {
 		case errors.Is(err, syscall.EADDRINUSE) && slices.ContainsFunc(closing, func(own net.Listener) bool { return hasSamePort(own.Addr().String(), address) }):
-			return sockets.ListenOver(address, closing)
+			return listenOverlapping(address, closing)
 		case errors.Is(err, syscall.EACCES):
 			err = fmt.Errorf("%w; a node keeps the permission to open ports below 1024 only if it starts with one, so restart it", err)
 		}

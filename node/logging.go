@@ -5,12 +5,12 @@ import (
 	"log/slog"
 	"sync"
 
-	"quorumta/internal/config"
-	"quorumta/internal/telemetry"
-	"quorumta/internal/telemetry/logsink"
-	"quorumta/internal/telemetry/maillog"
+	"quorumta/config"
 	"quorumta/mail"
 	"quorumta/queue/state"
+	"quorumta/telemetry"
+	"quorumta/telemetry/logsink"
+	"quorumta/telemetry/maillog"
 )
 
 // logOptions configures openLog. All fields are required.

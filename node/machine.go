@@ -9,7 +9,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/delivery/egress"
-	"quorumta/internal/system/keepalived"
+	"quorumta/internal/keepalived"
 )
 
 // machine replaces the network and the disk of a node, so that tests can run it in virtual time. The zero value

@@ -11,11 +11,9 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/config/value"
-	"quorumta/internal/sendmail/maildrop"
-	"quorumta/internal/sendmail/submit"
-	"quorumta/node/internal/hostnames"
-	"quorumta/smtp/caller"
+	"quorumta/config/value"
+	"quorumta/sendmail/submit"
+	"quorumta/smtp"
 )
 
 // runInbound runs the SMTP server until ctx ends. It also forwards the mail that the sendmail command left in
@@ -24,7 +22,7 @@ func (n *node) runInbound(ctx context.Context) error {
 	deadline := time.Now().Add(catchUpTimeout)
 	n.awaitLeaders(ctx)
 	n.awaitConfiguration(ctx, deadline)
-	name := hostnames.Publisher{Queue: n.queue, Hostname: n.file.Hostname, Log: n.log}
+	name := hostnamePublisher{Queue: n.queue, Hostname: n.file.Hostname, Log: n.log}
 	name.Publish(ctx) // before any mail for this name is accepted
 	var drops dropDirectories
 	if err := registerDropWaitMetric(n.telemetry.Meter("smtp"), &drops); err != nil {
@@ -60,7 +58,7 @@ type dropDirectories struct {
 
 // dropForwarder submits the mail in a drop directory to a listener.
 type dropForwarder struct {
-	*maildrop.Forwarder
+	*submit.Forwarder
 	*component
 	listener string
 }
@@ -91,7 +89,7 @@ func (n *node) forwardDropped(ctx context.Context, drops *dropDirectories, liste
 		delete(wanted, dir)
 	}
 	for dir, name := range wanted {
-		f := &maildrop.Forwarder{Dir: maildrop.Dir(dir), Sender: n.localSubmitter(name), Log: n.log.With("listener", name)}
+		f := &submit.Forwarder{Dir: submit.DropDir(dir), Sender: n.localSubmitter(name), Log: n.log.With("listener", name)}
 		next[dir] = dropForwarder{f, startComponent(ctx, nil, "drop directory", func(ctx context.Context) error { f.Run(ctx); return nil }), name}
 	}
 	drops.running.Store(&next)
@@ -117,7 +115,7 @@ func (n *node) localSubmitter(listener string) func(uid uint32) *submit.Sender {
 		return &submit.Sender{Host: n.file.Hostname, Nodes: []submit.Node{{
 			Name: "this node",
 			Dial: func(context.Context) (net.Conn, error) {
-				return n.smtp.Connect(listener, caller.AuthenticatedConn{Account: caller.Name(uid)})
+				return n.smtp.Connect(listener, smtp.AuthenticatedConn{Account: smtp.AccountName(uid)})
 			},
 		}}}
 	}

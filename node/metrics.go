@@ -8,9 +8,9 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/admin/api"
-	"quorumta/node/internal/gate"
-	"quorumta/node/keys/acme"
+	"quorumta/admin/api"
+	"quorumta/node/certs"
+	"quorumta/node/reload"
 )
 
 // reloadMetrics holds the metrics of configuration reloads.
@@ -75,7 +75,7 @@ func (n *node) registerMetrics() error {
 
 // reloadAndRecord reloads the configuration and records the result in the metrics.
 func (n *node) reloadAndRecord(q reloadRequest) error {
-	if q.route == gate.Polled {
+	if q.route == reload.TriggerPoll {
 		return n.switchCopies()
 	}
 	err := n.reload(q.route, q.text)
@@ -101,7 +101,7 @@ func registerExpiryMetrics(m metric.Meter, list func() []api.Certificate) error 
 		metric.WithDescription("How long before its expiry a listener or transport certificate raises an alert: a sixth of its lifetime, at most 14 days; by certificate"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			for _, one := range list() {
-				o.Observe(int64(acme.ExpiryWarning(one.Issued.Time, one.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", one.Name)))
+				o.Observe(int64(certs.ExpiryWarningPeriod(one.Issued.Time, one.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", one.Name)))
 			}
 			return nil
 		}))

@@ -12,17 +12,17 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/health"
 	"quorumta/cluster/store"
-	"quorumta/cluster/survey"
-	"quorumta/internal/security/clientlimit"
-	"quorumta/internal/system/fips"
-	"quorumta/internal/system/pressure"
+	"quorumta/internal/pressure"
+	"quorumta/internal/tlsutil"
 	"quorumta/mail"
-	"quorumta/node/founding/inherited"
-	"quorumta/node/internal/gate"
 	"quorumta/node/readiness"
+	nodereload "quorumta/node/reload"
+	"quorumta/node/setup"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
+	"quorumta/security/clientlimit"
 )
 
 // Timeouts of the drain steps. With the default drain_grace they fit in the 90 s that systemd allows for
@@ -46,7 +46,7 @@ const leaderWaitTimeout = 3 * time.Second
 func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
 	f := n.file
 	n.configured = make(chan struct{})
-	n.listeners.Store(listenersOf(f))
+	n.listeners.Store(newListenerSet(f))
 	n.listenersChanged, n.drain = make(chan struct{}, 1), make(chan struct{}, 1)
 	n.minLogLevel.Set(logLevel(f.Log.Level))
 	var err error
@@ -154,7 +154,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
 	tables := startComponent(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
 	edits := startComponent(ctx, broken, "edits", n.watchFiles)
-	inherit := inherited.New(n.cluster, n.file.Data, n.log)
+	inherit := setup.NewCarryover(n.cluster, n.file.Data, n.log)
 	take := startComponent(ctx, broken, "inherited", inherit.Run)
 	issue := startComponent(ctx, broken, "acme", inherit.Then(n.acmeCerts.Run))
 	tokens := startComponent(ctx, broken, "oauth", inherit.Then(n.tokens.Run))
@@ -205,7 +205,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 
 // announceStart logs the start with the warnings about the configuration, and notifies systemd.
 func (n *node) announceStart() {
-	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(), "listeners", fmt.Sprint(n.smtp.Addresses()), "fips140", fips.Mode())
+	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(), "listeners", fmt.Sprint(n.smtp.Addresses()), "fips140", tlsutil.FIPSMode())
 	for _, w := range append(n.file.Warnings(), hostWarnings(n.file)...) {
 		n.log.Warn(w)
 	}
@@ -246,7 +246,7 @@ func (n *node) waitForShutdown(ctx context.Context, broken <-chan error, reload 
 			return err
 		case <-reload:
 			n.logOutput.Reopen()
-			_ = n.reloadAndRecord(reloadRequest{route: gate.Reloaded}) // already logged
+			_ = n.reloadAndRecord(reloadRequest{route: nodereload.TriggerReload}) // already logged
 		case q := <-n.pushes.reloadRequests:
 			n.logOutput.Reopen()
 			q.done <- n.reloadAndRecord(q)
@@ -303,7 +303,7 @@ func (n *node) shutDownGracefully(ctx context.Context, deliver *component) {
 
 // leadsAnyShard reports whether this node leads any shard.
 func (n *node) leadsAnyShard() bool {
-	return slices.ContainsFunc(n.cluster.Nodes(), func(x survey.Node) bool {
+	return slices.ContainsFunc(n.cluster.Nodes(), func(x health.NodeStatus) bool {
 		return x.Name == n.cluster.Name() && len(x.Leads) > 0
 	})
 }

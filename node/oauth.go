@@ -7,19 +7,19 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/cluster/survey"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/node/keys/tokens"
-	"quorumta/node/rules"
+	"quorumta/admin/api"
+	"quorumta/cluster/health"
+	"quorumta/config"
+	"quorumta/node/compile"
+	"quorumta/node/oauth"
 )
 
 // wireTokens creates the manager of the OAuth tokens for next hops.
 func (n *node) wireTokens() (err error) {
-	n.tokens, err = tokens.New(tokens.Options{
+	n.tokens, err = oauth.New(oauth.Options{
 		Cluster: n.cluster, Name: n.file.Node,
 		Alive: func(name string) bool {
-			return slices.ContainsFunc(n.cluster.Nodes(), func(x survey.Node) bool { return x.Name == name && x.Alive })
+			return slices.ContainsFunc(n.cluster.Nodes(), func(x health.NodeStatus) bool { return x.Name == name && x.Alive })
 		},
 		Isolated: func() bool { return n.fallback.Len() > 0 && (!n.reachesQuorum() || !n.queue.CanCommit(0)) },
 		Dir:      filepath.Join(n.file.Data, "oauth"), Now: n.queue.Time, Log: n.log, Meter: n.telemetry.Meter("delivery"),
@@ -32,7 +32,7 @@ const statusTimeout = 5 * time.Second
 
 // failingTokens returns a line for each OAuth token that the running node cannot obtain or has let expire.
 func failingTokens(ctx context.Context, f *config.File) (lines []string) {
-	if len(rules.OAuthClients(f)) == 0 {
+	if len(compile.OAuthClients(f)) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)

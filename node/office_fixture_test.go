@@ -15,13 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/outage"
-	"quorumta/internal/test/sim"
-	"quorumta/node/founding/setup"
+	"quorumta/node/setup"
+	"quorumta/smtp/smtptest"
+	"quorumta/test/sim"
 )
 
 // officeTraffic is who sends mail in an office, and to which domains most of it goes.
-var officeTraffic = outage.Traffic{
+var officeTraffic = smtptest.Traffic{
 	Senders: []string{"billing@corp.example", "ann@corp.example", "bob@corp.example"},
 	Domains: []string{"big.example", "bank.example", "campus.example"},
 	Nodes:   []string{"n1", "n2", "n3"},
@@ -49,11 +49,11 @@ type office struct {
 	officeKind
 	names []string
 	// hop is the smarthost and all MX hosts.
-	hop outage.Hop
+	hop smtptest.FailingHop
 	// greylisted holds the time.Time at which the hop first saw each greylisted recipient.
 	greylisted sync.Map
 	// ordersFailure, unless nil, affects the application "orders" in addition to the hop's own failure.
-	ordersFailure atomic.Pointer[outage.Failure]
+	ordersFailure atomic.Pointer[smtptest.Failure]
 	// closed stops the traffic.
 	closed atomic.Bool
 }
@@ -63,7 +63,7 @@ func newOffice(t *testing.T, stalls *sim.Stalls, kind officeKind, names []string
 	o := &office{stage: newEmptyStage(t), officeKind: kind, names: names}
 	o.hop.Everyday = o.everydayReply
 	plan := setup.Plan{
-		Dir: o.dir, Nodes: setup.OnHosts(stageHosts, names, 7900), Domain: "corp.example", Now: time.Now(),
+		Dir: o.dir, Nodes: setup.PlanNodesOnHosts(stageHosts, names, 7900), Domain: "corp.example", Now: time.Now(),
 		Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 	}
 	if !kind.mx {
@@ -106,15 +106,15 @@ func (o *office) serveHop(ip string) {
 }
 
 // everydayReply returns the negative replies of a working hop.
-func (o *office) everydayReply(step outage.Step, m outage.Mail) string {
+func (o *office) everydayReply(step smtptest.SessionStep, m smtptest.Transaction) string {
 	if f := o.ordersFailure.Load(); f != nil && f.Affects(m) {
 		return f.ReplyTo(step, m)
 	}
 	user, domain, _ := strings.Cut(m.To, "@")
 	switch user = strings.TrimRight(user, "0123456789"); {
-	case step == outage.Dot && user == "infected":
+	case step == smtptest.StepFinalDot && user == "infected":
 		return "554 5.7.1 Virus found: Eicar-Test-Signature"
-	case step != outage.RcptTo:
+	case step != smtptest.StepRcpt:
 		return ""
 	case user == "gone" || user == "printer" || domain == "nowhere.example":
 		return "550 5.1.1 User unknown"

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/outage"
-	"quorumta/internal/test/sim"
 	"quorumta/queue"
 	"quorumta/queue/query"
+	"quorumta/smtp/smtptest"
+	"quorumta/test/sim"
 )
 
 var officeOutages = flag.Int("outages", 6, "the number of outages to generate for each kind of office")
@@ -78,23 +78,23 @@ func TestOverlappingOutagesAreNotified(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
 				r := rand.New(rand.NewPCG(uint64(seed), 2))
 				o := newOffice(t, stalls, kind, []string{"n1"}, uint64(seed))
-				o.endureBoth(generateFailure(r, outage.OneSender), generateFailure(r, outage.Everything))
+				o.endureBoth(generateFailure(r, smtptest.OneSender), generateFailure(r, smtptest.WholeHop))
 			})
 		})
 	}
 }
 
 // generateFailure returns a random failure with a reply in the given scope.
-func generateFailure(r *rand.Rand, scope outage.Scope) outage.Failure {
+func generateFailure(r *rand.Rand, scope smtptest.FailureScope) smtptest.Failure {
 	for {
-		if f := outage.Generate(r, officeTraffic); f.Scope == scope && f.Reply != outage.Stall {
+		if f := smtptest.GenerateFailure(r, officeTraffic); f.Scope == scope && f.Reply != smtptest.Stall {
 			return f
 		}
 	}
 }
 
 // endureBoth checks that a failure of the application "orders" and a later, wider one are both announced as critical.
-func (o *office) endureBoth(narrow, wide outage.Failure) {
+func (o *office) endureBoth(narrow, wide smtptest.Failure) {
 	narrow.Subject = "orders@corp.example"
 	o.t.Logf("failures: %+v, then %+v", narrow, wide)
 	for i := range 18 {
@@ -180,7 +180,7 @@ func TestUnspecificDeferralIsNotified(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
 				o := newOffice(t, stalls, kind, []string{"n1"}, 0)
 				time.Sleep(time.Minute)
-				o.hop.Set(outage.Failure{Scope: outage.OneDomain, Subject: "big.example", Step: outage.Dot, Reply: "451 4.7.1 Try again later"})
+				o.hop.Set(smtptest.Failure{Scope: smtptest.OneDomain, Subject: "big.example", Step: smtptest.StepFinalDot, Reply: "451 4.7.1 Try again later"})
 				if kind.mx {
 					time.Sleep(3 * time.Minute)
 					o.expectNotifications(0)
@@ -201,9 +201,9 @@ func TestOfficeOutagesAreNotified(t *testing.T) {
 			if kind.interval > time.Minute { // hours of a whole cluster take too long
 				traffic.Nodes = nil
 			}
-			f := outage.Generate(rand.New(rand.NewPCG(seed, 0)), traffic)
+			f := smtptest.GenerateFailure(rand.New(rand.NewPCG(seed, 0)), traffic)
 			names := []string{"n1"}
-			if f.Scope == outage.OneNode || (traffic.Nodes != nil && i%6 == 5) {
+			if f.Scope == smtptest.OneNode || (traffic.Nodes != nil && i%6 == 5) {
 				names = traffic.Nodes
 			}
 			t.Run(fmt.Sprint(kind.name, i), func(t *testing.T) {
@@ -214,13 +214,13 @@ func TestOfficeOutagesAreNotified(t *testing.T) {
 }
 
 // endure checks that a failure on top of the normal traffic is announced once with its scope, and so is its end.
-func (o *office) endure(f outage.Failure) {
+func (o *office) endure(f smtptest.Failure) {
 	o.t.Logf("failure on %d nodes: %+v", len(o.names), f)
 	time.Sleep(25 * o.interval)
 	o.hop.Set(f)
 	limit := 60 * o.interval // two minutes on a busy relay
-	if f.Scope == outage.OneMessage {
-		o.must(o.submit("n1", officeTraffic.Senders[1], outage.BadUser+"@big.example"))
+	if f.Scope == smtptest.OneMessage {
+		o.must(o.submit("n1", officeTraffic.Senders[1], smtptest.BadUser+"@big.example"))
 		time.Sleep(limit + time.Minute)
 		o.expectNotifications(0)
 		return
@@ -242,13 +242,13 @@ func (o *office) endure(f outage.Failure) {
 }
 
 // scopeNames returns the ways in which an alert can name the scope of a failure.
-func (o *office) scopeNames(f outage.Failure) []string {
+func (o *office) scopeNames(f smtptest.Failure) []string {
 	switch {
-	case f.Scope == outage.OneSender:
+	case f.Scope == smtptest.OneSender:
 		return []string{f.Subject, "application " + strings.TrimSuffix(f.Subject, "@corp.example")}
-	case f.Scope == outage.OneDomain:
+	case f.Scope == smtptest.OneDomain:
 		return []string{"Mail to " + f.Subject}
-	case f.Scope == outage.OneNode:
+	case f.Scope == smtptest.OneNode:
 		return []string{"ode " + f.Subject}
 	case !o.mx:
 		return []string{"Next hop " + officeSmarthost, "Mail to outside domains", "Mail is not"}

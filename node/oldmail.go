@@ -7,15 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/admin/alert"
+	"quorumta/config"
 	"quorumta/delivery/site"
-	"quorumta/internal/admin/alert"
-	"quorumta/internal/config"
-	"quorumta/internal/mailflow"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	stateroster "quorumta/queue/state/roster"
+	"quorumta/telemetry/mailflow"
 )
 
 const (
@@ -48,8 +47,8 @@ type warningLookup struct {
 	first, last time.Time
 }
 
-// everydayDeferral describes the old mail with one envelope that is deferred for an everyday reason.
-type everydayDeferral struct {
+// routineDeferral describes the old mail with one envelope that is deferred for an everyday reason.
+type routineDeferral struct {
 	old alert.OldMail
 	// id is one of the messages, and repeated is set if there are others.
 	id       mail.MessageID
@@ -62,7 +61,7 @@ type oldMailScan struct {
 	// seen and applications index found.
 	seen         map[alert.OldMail]bool
 	applications map[string]bool
-	everyday     map[oldEnvelope]*everydayDeferral
+	everyday     map[oldEnvelope]*routineDeferral
 
 	// The result is valid for one configuration and one state of each shard that has been read. At expires, another
 	// message or recipient becomes old.
@@ -125,11 +124,11 @@ func (s *oldMailScanner) isCurrent(led []uint16) bool {
 // device may be spread over them.
 func (n *node) scanOldMail(ctx context.Context, led, followed []uint16) *oldMailScan {
 	scan := &oldMailScan{
-		seen: map[alert.OldMail]bool{}, applications: map[string]bool{}, everyday: map[oldEnvelope]*everydayDeferral{},
+		seen: map[alert.OldMail]bool{}, applications: map[string]bool{}, everyday: map[oldEnvelope]*routineDeferral{},
 		config: n.running.Load(), led: led, versions: map[uint16]state.Version{}, expires: n.queue.Time().Add(maxOldMailScanAge),
 	}
 	for _, shard := range led {
-		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *stateroster.Recipient) {
+		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
 			stuck := n.isStuck(scan, m, r)
 			if stuck && isLeftToSender(m, r) {
 				scan.addEveryday(m, r)
@@ -147,7 +146,7 @@ func (n *node) scanOldMail(ctx context.Context, led, followed []uint16) *oldMail
 		if len(scan.everyday) == 0 {
 			break
 		}
-		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *stateroster.Recipient) {
+		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
 			if d := scan.everyday[oldEnvelopeOf(m, r)]; d != nil && n.isStuck(scan, m, r) {
 				d.repeated = true
 			}
@@ -189,22 +188,22 @@ func (s *oldMailScan) admit(old alert.OldMail) bool {
 }
 
 // addEveryday records a recipient that is deferred for an everyday reason.
-func (s *oldMailScan) addEveryday(m *state.Message, r *stateroster.Recipient) {
+func (s *oldMailScan) addEveryday(m *state.Message, r *state.Recipient) {
 	e := oldEnvelopeOf(m, r)
 	if d := s.everyday[e]; d != nil {
 		d.repeated = d.repeated || d.id != m.Accepted.ID
 	} else if len(s.everyday) < maxOldEnvelopes {
-		s.everyday[e] = &everydayDeferral{old: describeOldMail(m, r), id: m.Accepted.ID}
+		s.everyday[e] = &routineDeferral{old: describeOldMail(m, r), id: m.Accepted.ID}
 	}
 }
 
 // oldEnvelopeOf returns the envelope of a recipient.
-func oldEnvelopeOf(m *state.Message, r *stateroster.Recipient) oldEnvelope {
+func oldEnvelopeOf(m *state.Message, r *state.Recipient) oldEnvelope {
 	return oldEnvelope{mail.Fold(m.Accepted.Envelope.From.String()), mail.Fold(r.Address.String())}
 }
 
 // describeOldMail returns the entry for a recipient that deserves a warning.
-func describeOldMail(m *state.Message, r *stateroster.Recipient) alert.OldMail {
+func describeOldMail(m *state.Message, r *state.Recipient) alert.OldMail {
 	reply := mailflow.WithoutSubject(r.Reply, m.Accepted.Subject)
 	old := alert.OldMail{Application: m.Accepted.Owner().String(), Host: r.Host, Reply: reply.Text, Since: m.At}
 	if reply.Code != 0 {
@@ -214,7 +213,7 @@ func describeOldMail(m *state.Message, r *stateroster.Recipient) alert.OldMail {
 }
 
 // eachOldRecipient calls f for the queued recipients of a shard's messages that are older than alert.OldMailAge.
-func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard uint16, f func(*state.Message, *stateroster.Recipient)) {
+func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard uint16, f func(*state.Message, *state.Recipient)) {
 	scan.versions[shard] = state.Version{}
 	_ = n.queue.View(shard, func(r state.Reader) { // a replica that has just closed has a new leader
 		scan.versions[shard] = state.VersionOf(r)
@@ -237,9 +236,9 @@ func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard ui
 }
 
 // isStuck reports whether a recipient of one of our clients has been deferred for alert.OldMailAge.
-func (n *node) isStuck(scan *oldMailScan, m *state.Message, r *stateroster.Recipient) bool {
+func (n *node) isStuck(scan *oldMailScan, m *state.Message, r *state.Recipient) bool {
 	switch {
-	case m.Held || m.Suspended || r.Phase == stateroster.Held || r.Error == event.ErrorNone:
+	case m.Held || m.Suspended || r.Phase == state.Held || r.Error == event.ErrorNone:
 		return false
 	case m.Accepted.Originator() == mail.RelayApplication() || !n.queue.IsOwnMail(&m.Accepted):
 		return false
@@ -248,7 +247,7 @@ func (n *node) isStuck(scan *oldMailScan, m *state.Message, r *stateroster.Recip
 }
 
 // isLeftToSender reports whether a recipient has a wrong address or a full mailbox, and its sender is due a bounce.
-func isLeftToSender(m *state.Message, r *stateroster.Recipient) bool {
+func isLeftToSender(m *state.Message, r *state.Recipient) bool {
 	class := providers.Default().Classify(providers.Source{Stage: site.StageOf(r.Error)}, r.Reply)
 	everyday := (mailflow.IsEveryday(r.Reply, class) && class.Meaning != "greylisted") || mailflow.IsUnknownDomain(r.Reply)
 	return everyday && !m.Accepted.Envelope.From.IsNull() && r.Notify.Wants(mail.NotifyFailure)

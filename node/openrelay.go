@@ -11,14 +11,14 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/config"
-	"quorumta/node/internal/relaycheck"
-	"quorumta/node/rules"
-	decide "quorumta/smtp/rules"
+	"quorumta/config"
+	"quorumta/node/compile"
+	"quorumta/node/relaycheck"
+	"quorumta/smtp/rules"
 )
 
-// exposure says which untrusted clients can relay through a listener.
-type exposure struct {
+// relayExposure says which untrusted clients can relay through a listener.
+type relayExposure struct {
 	listener string
 	open     bool
 	// mistyped lists the private networks whose public neighbors can.
@@ -26,9 +26,9 @@ type exposure struct {
 }
 
 // findExposures evaluates the rules for each listener of f.
-func findExposures(f *config.File, clients *decide.Clients) (all []exposure) {
+func findExposures(f *config.File, clients *rules.Clients) (all []relayExposure) {
 	for _, l := range f.Listeners {
-		x := exposure{listener: l.Name}
+		x := relayExposure{listener: l.Name}
 		// During a reload, the rules and the file are replaced one after the other.
 		if intended, known := clients.Listeners[l.Name]; known && !intended {
 			_, x.open = relaycheck.FindOpening(f, clients, &l)
@@ -49,30 +49,30 @@ const tableWalkInterval = 5 * time.Minute
 // exposureInputs identifies everything that findExposures depends on.
 type exposureInputs struct {
 	file    *config.File
-	clients *decide.Clients
-	tables  []rules.TableVersion
-	// otherTables is the result of rules.OtherTablesVersion.
+	clients *rules.Clients
+	tables  []compile.TableVersion
+	// otherTables is the result of compile.OtherTablesVersion.
 	otherTables uint64
 }
 
 // exposureCache holds the result of findExposures, which takes long for many rules. It is safe for concurrent use.
 type exposureCache struct {
-	find func(*config.File, *decide.Clients) []exposure
+	find func(*config.File, *rules.Clients) []relayExposure
 
 	mu       sync.Mutex // guards the rest
 	inputs   exposureInputs
 	nextWalk time.Time
-	found    []exposure
+	found    []relayExposure
 }
 
 // get returns the result of find, and computes it only if the rules or the tables have changed.
-func (c *exposureCache) get(f *config.File, clients *decide.Clients, tables []rules.TableVersion, now time.Time) []exposure {
+func (c *exposureCache) get(f *config.File, clients *rules.Clients, tables []compile.TableVersion, now time.Time) []relayExposure {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.inputs
 	c.inputs = exposureInputs{file: f, clients: clients, tables: tables, otherTables: old.otherTables}
 	if f != old.file || now.After(c.nextWalk) {
-		c.inputs.otherTables = rules.OtherTablesVersion(f)
+		c.inputs.otherTables = compile.OtherTablesVersion(f)
 		c.nextWalk = now.Add(tableWalkInterval)
 	}
 	if f != old.file || clients != old.clients || !slices.Equal(tables, old.tables) || c.inputs.otherTables != old.otherTables {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue/event"
 )
 
@@ -116,7 +116,7 @@ func simulateWaiting(t *testing.T, settings string, test func(*deviceSim)) {
 // sessionsAtEachStep returns sessions with a small and a large message that have stopped before each step.
 func (s *deviceSim) sessionsAtEachStep(name string) (sessions []*steppedSession) {
 	for i, step := range sessionSteps {
-		for _, lines := range []int{1, 2 * event.MaxPart / len(deviceLine)} {
+		for _, lines := range []int{1, 2 * event.MaxPartBytes / len(deviceLine)} {
 			x := s.newSession("10.0.9.9", fmt.Sprint(name, "-", step, "-", lines), lines)
 			x.runUntil(i, time.Minute)
 			sessions = append(sessions, x)

@@ -12,18 +12,16 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/admin/api"
+	"quorumta/config"
 	"quorumta/delivery/route"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/lookup"
 	"quorumta/mail"
-	"quorumta/node/applications"
-	"quorumta/node/counting"
-	"quorumta/node/forecast"
-	"quorumta/node/internal/hostnames"
+	"quorumta/node/compile"
+	nodecounters "quorumta/node/counters"
+	"quorumta/node/preview"
 	"quorumta/node/rollout"
-	"quorumta/node/rules"
+	"quorumta/policy"
+	"quorumta/policy/lookup"
 	"quorumta/smtp"
 )
 
@@ -36,12 +34,12 @@ const (
 
 // previewImpact replays recorded mail through the current and a proposed configuration. Only one such request
 // runs at a time.
-func (n *node) previewImpact(ctx context.Context, q api.ForecastRequest, emit func(*api.ForecastPart) error) (*api.Forecast, error) {
+func (n *node) previewImpact(ctx context.Context, q api.PreviewRequest, emit func(*api.PreviewPart) error) (*api.Preview, error) {
 	if !n.pushes.previewing.TryLock() {
 		return nil, errors.New("this node is already running an impact preview; wait for it to finish or use another node")
 	}
 	defer n.pushes.previewing.Unlock()
-	o := forecast.Options{Since: q.Since.Time, Until: n.queue.Time(), Tell: emit, Details: q.Details}
+	o := preview.Options{Since: q.Since.Time, Until: n.queue.Time(), Tell: emit, Details: q.Details}
 	if q.Until != nil && q.Until.Before(o.Until) {
 		o.Until = q.Until.Time
 	}
@@ -49,21 +47,21 @@ func (n *node) previewImpact(ctx context.Context, q api.ForecastRequest, emit fu
 	if err != nil {
 		return nil, err
 	}
-	return result.Forecast, nil
+	return result.Preview, nil
 }
 
 // previewBeforePush runs a short impact preview of a configuration that is about to be pushed.
-func (n *node) previewBeforePush(ctx context.Context, text []byte) (f *api.Forecast, newlyRejected float64, err error) {
+func (n *node) previewBeforePush(ctx context.Context, text []byte) (f *api.Preview, newlyRejected float64, err error) {
 	now := n.queue.Time()
-	result, err := n.runPreview(ctx, text, forecast.Options{Since: now.Add(-previewWindow), Until: now, Most: previewTimeLimit, Tell: func(*api.ForecastPart) error { return nil }})
+	result, err := n.runPreview(ctx, text, preview.Options{Since: now.Add(-previewWindow), Until: now, Most: previewTimeLimit, Tell: func(*api.PreviewPart) error { return nil }})
 	if err != nil {
 		return nil, 0, err
 	}
-	return result.Forecast, result.NewlyRejected, nil
+	return result.Preview, result.NewlyRejected, nil
 }
 
 // runPreview compares the results of the running configuration and the one with text as its shared part.
-func (n *node) runPreview(ctx context.Context, text []byte, o forecast.Options) (*forecast.Result, error) {
+func (n *node) runPreview(ctx context.Context, text []byte, o preview.Options) (*preview.Result, error) {
 	diff, omitted, err := n.pushes.Describe(text)
 	if err != nil {
 		return nil, err
@@ -74,7 +72,7 @@ func (n *node) runPreview(ctx context.Context, text []byte, o forecast.Options) 
 	defer o.Today.Close()
 	defer o.Tomorrow.Close()
 	o.Queue, o.Refusals, o.Earlier = n.queue, n.records.Rejections, n.earlierConfigs(n.pushes.Own().Digest, nil)
-	f, err := forecast.Replay(ctx, o)
+	f, err := preview.Replay(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +82,7 @@ func (n *node) runPreview(ctx context.Context, text []byte, o forecast.Options) 
 
 // compileForReplay compiles the running configuration and the one with text as its shared part. The caller must
 // close both.
-func (n *node) compileForReplay(text []byte) (running, other *forecast.Configuration, changes forecast.Changes, err error) {
+func (n *node) compileForReplay(text []byte) (running, other *preview.Configuration, changes preview.Changes, err error) {
 	c, err := n.pushes.Compare(text)
 	if err != nil {
 		return nil, nil, nil, err
@@ -105,7 +103,7 @@ func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := forecast.NewAttribution(running, other, changes, n.queue)
+	a, err := preview.NewAttribution(running, other, changes, n.queue)
 	if err != nil {
 		running.Close()
 		other.Close()
@@ -119,16 +117,16 @@ func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 
 // earlierConfigs returns the retained configurations that differ from the one with the digest running, with the
 // periods in which they were in effect. They share the budget, which may be nil.
-func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []forecast.Earlier) {
-	var previous api.Pushed // the zero value stands for the file that the first push replaced
-	for _, next := range append(n.pushes.List(), api.Pushed{At: api.Time{Time: n.queue.Time()}}) {
+func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []preview.EarlierConfig) {
+	var previous api.StoredConfiguration // the zero value stands for the file that the first push replaced
+	for _, next := range append(n.pushes.List(), api.StoredConfiguration{At: api.Time{Time: n.queue.Time()}}) {
 		if previous.Number == 0 && next.By == api.BaselineAuthor { // it was in effect before it was stored
-			previous = api.Pushed{Number: next.Number, Digest: next.Digest}
+			previous = api.StoredConfiguration{Number: next.Number, Digest: next.Digest}
 			continue
 		}
 		if number := previous.Number; previous.Digest != running && number+next.Number > 0 {
 			rolledBack := strings.HasSuffix(next.By, api.RollbackAuthor("", number))
-			all = append(all, forecast.Earlier{From: previous.At.Time, Until: next.At.Time, RolledBack: rolledBack, Open: func(ctx context.Context) (*forecast.Configuration, error) {
+			all = append(all, preview.EarlierConfig{From: previous.At.Time, Until: next.At.Time, RolledBack: rolledBack, Open: func(ctx context.Context) (*preview.Configuration, error) {
 				f, err := n.pushes.LoadEarlier(ctx, number)
 				if err != nil {
 					return nil, err
@@ -142,11 +140,11 @@ func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []fore
 }
 
 // previewCaveats returns notes about the mail that an impact preview does not cover.
-func (n *node) previewCaveats(current *config.File, changes forecast.Changes, since time.Time) (caveats []string) {
-	if slices.ContainsFunc(changes, func(s rules.Setting) bool { return s.Section() == "rates" }) {
+func (n *node) previewCaveats(current *config.File, changes preview.Changes, since time.Time) (caveats []string) {
+	if slices.ContainsFunc(changes, func(s compile.Setting) bool { return s.Section() == "rates" }) {
 		caveats = append(caveats, "Rate limit counters start at zero in the preview.")
 	}
-	if rules.Discards(current) {
+	if compile.Discards(current) {
 		caveats = append(caveats, "Messages that policy rules discarded for all recipients cannot be replayed and are not included.")
 	}
 	if begins := n.queue.HistoryBegins(); since.Before(begins) {
@@ -162,14 +160,14 @@ func (n *node) previewCaveats(current *config.File, changes forecast.Changes, si
 }
 
 // newPreviewConfig compiles f for a replay, with its own lookup tables. The caller must close the result.
-func (n *node) newPreviewConfig(f *config.File) (*forecast.Configuration, error) {
+func (n *node) newPreviewConfig(f *config.File) (*preview.Configuration, error) {
 	return n.newLimitedPreviewConfig(f, nil)
 }
 
 // newLimitedPreviewConfig is like newPreviewConfig, with a budget for SQL and LDAP queries, which may be nil.
-func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*forecast.Configuration, error) {
-	f.Env().BindHostnames(hostnames.New(n.queue))
-	directories, err := rules.NewDirectories(noop.Meter{})
+func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*preview.Configuration, error) {
+	f.Env().BindHostnames(newHostnameSet(n.queue))
+	directories, err := compile.NewDirectories(noop.Meter{})
 	if err != nil {
 		return nil, err
 	}
@@ -185,7 +183,7 @@ func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*
 	}
 	p, err := compilePolicy(f)
 	if err == nil {
-		p.Looks.Filters, err = rules.Filters(f, env.log)
+		p.Looks.Filters, err = compile.Filters(f, env.log)
 	}
 	if err != nil {
 		built.discard()
@@ -193,20 +191,20 @@ func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*
 	}
 	built.logins.ActivateTemporarily()
 	p.Logins = m.logins
-	o := smtp.Options{Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Postmaster: mail.Address(f.Postmaster), Listeners: applications.Listener(f)}
+	o := smtp.Options{Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Postmaster: mail.Address(f.Postmaster), Listeners: apiSMTPListeners(f)}
 	listeners := n.listeners.Load()
 	for _, l := range listeners.all() {
 		o.Listeners = append(o.Listeners, toSMTPListener(f, &l))
 	}
-	c := &forecast.Configuration{File: f, SMTP: o, Tables: built.opened.Tables, Logins: m.logins.Logins, Outgoing: built.Outgoing, Close: built.discard}
+	c := &preview.Configuration{File: f, SMTP: o, Tables: built.opened.Tables, Logins: m.logins.Logins, Outgoing: built.Outgoing, Close: built.discard}
 	c.Budget = budget
 	c.Sources = func(routers *route.Table) policy.Sources {
 		return newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return routers }, &callouts{}, env.log)
 	}
 	c.Bound = func(p *smtp.Policy, now func() time.Time) error {
-		counters, err := counting.Alone(now)
+		counters, err := nodecounters.Alone(now)
 		if err == nil {
-			err = counting.Bound(p, f, counters)
+			err = nodecounters.Bound(p, f, counters)
 		}
 		p.Rcpt = listeners.acceptLocalPrograms(p.Rcpt)
 		return err

@@ -18,13 +18,13 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/admin/rejectlog"
-	"quorumta/internal/config"
-	"quorumta/internal/policy"
+	"quorumta/admin/api"
+	"quorumta/admin/rejectlog"
+	"quorumta/config"
 	"quorumta/mail"
-	"quorumta/node/forecast"
-	"quorumta/node/rules"
+	"quorumta/node/compile"
+	"quorumta/node/preview"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
@@ -118,14 +118,14 @@ func configText(t *testing.T, settings string) []byte {
 }
 
 // compile compiles previewBase with the settings. The caller closes the result.
-func (f *previewFixture) compile(t *testing.T, settings string) *forecast.Configuration {
+func (f *previewFixture) compile(t *testing.T, settings string) *preview.Configuration {
 	t.Helper()
 	file, err := config.LoadText(configText(t, settings), filepath.Join(f.dir, "quorumta.yaml"), config.Options{Node: ""})
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := new(node)
-	n.listeners.Store(listenersOf(file))
+	n.listeners.Store(newListenerSet(file))
 	c, err := n.newPreviewConfig(file)
 	if err != nil {
 		t.Fatal(err)
@@ -134,9 +134,9 @@ func (f *previewFixture) compile(t *testing.T, settings string) *forecast.Config
 }
 
 // changesBetween returns the changes between two variants of previewBase.
-func changesBetween(t *testing.T, before, after string) (changed, all forecast.Changes) {
+func changesBetween(t *testing.T, before, after string) (changed, all preview.Changes) {
 	t.Helper()
-	changed, affected, err := rules.Changes(configText(t, before), configText(t, after))
+	changed, affected, err := compile.Changes(configText(t, before), configText(t, after))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,11 +144,11 @@ func changesBetween(t *testing.T, before, after string) (changed, all forecast.C
 }
 
 // preview replays the history through two variants of previewBase. edit may change the options.
-func (f *previewFixture) preview(t *testing.T, before, after string, edit func(*forecast.Options)) *forecast.Result {
+func (f *previewFixture) preview(t *testing.T, before, after string, edit func(*preview.Options)) *preview.Result {
 	t.Helper()
-	o := forecast.Options{
+	o := preview.Options{
 		Queue: &f.history, Today: f.compile(t, before), Tomorrow: f.compile(t, after), Since: time.Now().Add(-time.Hour), Until: time.Now(),
-		Tell: func(*api.ForecastPart) error { return nil },
+		Tell: func(*api.PreviewPart) error { return nil },
 		Refusals: rejectlog.New(rejectlog.Options{
 			Retention: func() (time.Duration, bool) { return 0, true },
 			Dir:       f.dir, Node: "n1", Peers: func() map[string]bool { return nil }, Now: time.Now, Log: slog.New(slog.DiscardHandler),
@@ -159,7 +159,7 @@ func (f *previewFixture) preview(t *testing.T, before, after string, edit func(*
 	if _, o.Changes = changesBetween(t, before, after); edit != nil {
 		edit(&o)
 	}
-	result, err := forecast.Replay(t.Context(), o)
+	result, err := preview.Replay(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func (f *previewFixture) preview(t *testing.T, before, after string, edit func(*
 // previewContent is the content of every message.
 const previewContent = "From: Ann <ann@corp.example>\r\nTo: bob@dest.example\r\n\r\nhello\r\n"
 
-// fakeHistory implements forecast.History.
+// fakeHistory implements preview.History.
 type fakeHistory struct {
 	messages   []*query.History
 	hasContent bool
@@ -196,7 +196,7 @@ func (h *fakeHistory) Sent(context.Context, *query.History, int64) (io.Reader, e
 func (h *fakeHistory) Strain() time.Duration { return 0 }
 
 // add records a message of 200 KB from 192.0.2.1, followed by more events. inputs is appended to its inputs.
-func (h *fakeHistory) add(t *testing.T, from string, to []string, inputs policy.Inputs, more ...event.Event) *event.Accepted {
+func (h *fakeHistory) add(t *testing.T, from string, to []string, inputs policy.RecordedInput, more ...event.Event) *event.Accepted {
 	t.Helper()
 	parse := func(text string) mail.Address {
 		a, err := mail.ParseAddress(text)
@@ -208,7 +208,7 @@ func (h *fakeHistory) add(t *testing.T, from string, to []string, inputs policy.
 	at := time.Now().Add(-time.Minute)
 	a := &event.Accepted{
 		ID: mail.NewMessageID(at, 1, [5]byte{byte(len(h.messages))}), Client: event.Client{IP: "192.0.2.1", Listener: "mx"},
-		Envelope: mail.Envelope{From: parse(from)}, Size: 200_000, Inputs: string(policy.Inputs("size=200000&a=").And(inputs)),
+		Envelope: mail.Envelope{From: parse(from)}, Size: 200_000, Inputs: string(policy.RecordedInput("size=200000&a=").And(inputs)),
 	}
 	for _, address := range to {
 		a.Envelope.Recipients = append(a.Envelope.Recipients, mail.Recipient{Address: parse(address)})
@@ -228,7 +228,7 @@ func (f *previewFixture) previewMail(t *testing.T) {
 	h.add(t, "ann@corp.example", []string{"bob@dest.example", "owner-list@dest.example", "eve+x@dest.example"}, "")
 	h.add(t, "ann@corp.example", bob, "login=people").Client.Login = "ann"
 	h.add(t, "zoe@corp.example", []string{"postmaster@corp.example"}, "to=postmaster")
-	verdict := policy.Inputs("").With("f:scan", "1 virus").With("verdict", "scan\nhold\n")
+	verdict := policy.RecordedInput("").With("f:scan", "1 virus").With("verdict", "scan\nhold\n")
 	h.add(t, "spam@corp.example", bob, verdict).Treatments = []event.PolicyAction{{Hold: true}}
 	var many []string
 	for i := range 101 {

@@ -8,11 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/schema"
-	"quorumta/internal/config/scope"
-	"quorumta/node/forecast"
-	"quorumta/node/rules"
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/node/compile"
+	"quorumta/node/preview"
 )
 
 // For every documented key, a change is evaluated by the preview, is reported as not evaluated or as left out,
@@ -22,16 +21,16 @@ func TestPreviewCoversEveryKey(t *testing.T) {
 	f := newPreviewFixture(t)
 	f.writeKeys(t, "a.key", "b.key")
 	f.previewMail(t)
-	coverage, examples := forecast.KeyCoverage(), readExamples(t)
+	coverage, examples := preview.KeyCoverage(), readExamples(t)
 	for _, k := range config.Schema().Keys() {
 		key := strings.ReplaceAll(k.Path, "[]", "")
 		class, example := coverage[key], examples[k.Path]
-		if class == forecast.Evaluated {
+		if class == preview.Evaluated {
 			delete(examples, k.Path)
 		}
 		t.Run(k.Path, func(t *testing.T) {
 			switch class {
-			case forecast.Evaluated:
+			case preview.Evaluated:
 				if example == "" {
 					t.Fatalf("%s is declared as evaluated: add an example for it to node/testdata/evaluated.txt", k.Path)
 				}
@@ -68,7 +67,7 @@ func checkEvaluated(t *testing.T, f *previewFixture, key, example string) {
 	before, after := changeMarker.ReplaceAllString(example, "$1"), changeMarker.ReplaceAllString(example, "$2")
 	changed, _ := changesBetween(t, before, after)
 	if stage, ok := strings.CutPrefix(key, "policy."); ok && !strings.Contains(stage, ".") {
-		changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return s.Within(key) }) // all stages share their rule keys
+		changed = slices.DeleteFunc(changed, func(s compile.Setting) bool { return s.Within(key) }) // all stages share their rule keys
 	}
 	for _, s := range changed {
 		related := strings.HasPrefix(s.Key+".", key+".") || strings.HasPrefix(key, s.Key+".")
@@ -82,7 +81,7 @@ func checkEvaluated(t *testing.T, f *previewFixture, key, example string) {
 }
 
 // checkReported adds the key k to an empty configuration, and checks how that change is reported.
-func checkReported(t *testing.T, k *schema.Key, class forecast.Coverage) {
+func checkReported(t *testing.T, k *schema.Key, class preview.Coverage) {
 	text := "x"
 	if k.Type == "section" || strings.HasSuffix(k.Path, "[]") {
 		text = "{}"
@@ -93,20 +92,20 @@ func checkReported(t *testing.T, k *schema.Key, class forecast.Coverage) {
 		}
 		text = "{" + strings.Replace(name, "NAME", "some", 1) + ": " + text + "}"
 	}
-	own, shared, err := scope.Split([]byte(text))
+	own, shared, err := config.SplitText([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if local := len(own.Text) > 0; local != (class == forecast.Local) {
+	if local := len(own.Text) > 0; local != (class == preview.NodeSpecific) {
 		t.Fatalf("%s is %s, but exactly the node-specific keys must be local", k.Path, class)
 	}
-	changed, _, err := rules.Changes(nil, append(own.Text, shared.Text...))
+	changed, _, err := compile.Changes(nil, append(own.Text, shared.Text...))
 	key := strings.ReplaceAll(k.Path, "[]", "")
-	i := slices.IndexFunc(changed, func(s rules.Setting) bool { return s.Key == key })
+	i := slices.IndexFunc(changed, func(s compile.Setting) bool { return s.Key == key })
 	if err != nil || i < 0 {
 		t.Fatalf("rules.Changes() for %s = %v, %v; want a change to %s", text, changed, err, key)
 	}
-	if listed := slices.Contains(forecast.Changes(changed).NotEvaluated(), changed[i].Place); listed != (class != forecast.Irrelevant) {
+	if listed := slices.Contains(preview.Changes(changed).NotEvaluated(), changed[i].Place); listed != (class != preview.Irrelevant) {
 		t.Errorf("the key is %s, but listing it as not evaluated = %v", class, listed)
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/admin/rejectlog"
 	"quorumta/delivery/route"
-	"quorumta/internal/admin/rejectlog"
-	"quorumta/internal/policy"
-	"quorumta/internal/security/login"
 	"quorumta/mail"
-	"quorumta/node/forecast"
+	"quorumta/node/preview"
+	"quorumta/policy"
 	"quorumta/queue/event"
+	"quorumta/security/login"
 )
 
 const (
@@ -32,14 +32,14 @@ func TestPreviewChecksItself(t *testing.T) {
 	t.Parallel()
 	f := newPreviewFixture(t)
 	f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", deliveredBy("smarthost"))
-	base := func(until time.Duration) func(*forecast.Options) {
-		return func(o *forecast.Options) {
-			o.Earlier = []forecast.Earlier{{Until: time.Now().Add(until), Open: func(context.Context) (*forecast.Configuration, error) { return f.compile(t, ""), nil }}}
+	base := func(until time.Duration) func(*preview.Options) {
+		return func(o *preview.Options) {
+			o.Earlier = []preview.EarlierConfig{{Until: time.Now().Add(until), Open: func(context.Context) (*preview.Configuration, error) { return f.compile(t, ""), nil }}}
 		}
 	}
 	for _, x := range []struct {
 		name, current string
-		edit          func(*forecast.Options)
+		edit          func(*preview.Options)
 		unknown       int
 	}{
 		{"the same result", "dns: {}", nil, 0},
@@ -98,7 +98,7 @@ func TestPreviewWithoutContent(t *testing.T) {
 	const people = `logins: [{name: people, plain: true, password: lookups.hashes.get(login)`
 	f := newPreviewFixture(t)
 	f.writeKeys(t, "a.key")
-	for _, inputs := range []policy.Inputs{"login=people", ""} { // older versions do not record the backend
+	for _, inputs := range []policy.RecordedInput{"login=people", ""} { // older versions do not record the backend
 		f.history = fakeHistory{}
 		a := f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, inputs)
 		a.Client.Login, a.Client.IP = "ann", "203.0.113.1"
@@ -144,8 +144,8 @@ func TestPreviewOmitsPastFaults(t *testing.T) {
 	}{{event.ErrorRecipient, false, 1}, {event.ErrorRecipient, true, 0}, {event.ErrorAuth, false, 0}, {event.ErrorInternal, false, 0}} {
 		f := newPreviewFixture(t)
 		f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", &event.Deferred{Recipients: []uint32{0}, Error: x.kind}, retried)
-		got := f.preview(t, "", largerLimit, func(o *forecast.Options) {
-			o.Earlier = []forecast.Earlier{{Until: time.Now(), RolledBack: x.rolledBack}}
+		got := f.preview(t, "", largerLimit, func(o *preview.Options) {
+			o.Earlier = []preview.EarlierConfig{{Until: time.Now(), RolledBack: x.rolledBack}}
 		})
 		if got.Before.Undelivered != x.want {
 			t.Errorf("%+v: the failure rate is %v", x, got.Before.Undelivered)
@@ -154,9 +154,9 @@ func TestPreviewOmitsPastFaults(t *testing.T) {
 }
 
 // attribution returns the Attribution for two variants of previewBase.
-func (f *previewFixture) attribution(t *testing.T, lastGood, trial string) *forecast.Attribution {
+func (f *previewFixture) attribution(t *testing.T, lastGood, trial string) *preview.Attribution {
 	_, changes := changesBetween(t, trial, lastGood)
-	a, err := forecast.NewAttribution(f.compile(t, trial), f.compile(t, lastGood), changes, &f.history)
+	a, err := preview.NewAttribution(f.compile(t, trial), f.compile(t, lastGood), changes, &f.history)
 	if err != nil {
 		t.Fatal(err)
 	}

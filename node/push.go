@@ -16,23 +16,23 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/admin"
+	"quorumta/admin/audit"
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/config/strict"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
-	"quorumta/internal/admin"
-	"quorumta/internal/admin/audit"
-	"quorumta/internal/config"
-	"quorumta/internal/config/diagnostic"
-	"quorumta/internal/config/schema"
-	"quorumta/internal/system/textfile"
-	"quorumta/node/internal/gate"
+	"quorumta/internal/textfile"
+	"quorumta/node/compile"
+	"quorumta/node/reload"
 	"quorumta/node/rollout"
-	"quorumta/node/rules"
 	"quorumta/queue/event"
 )
 
-// pushes holds the node's state for cluster-wide configuration pushes.
-type pushes struct {
-	*rollout.Rollout
+// pushState holds the node's state for cluster-wide configuration pushes.
+type pushState struct {
+	*rollout.Manager
 	// reloadRequests asks the main goroutine to reload.
 	reloadRequests chan reloadRequest
 	// previewing is held during an operator's impact preview.
@@ -41,8 +41,8 @@ type pushes struct {
 	summarizing sync.Mutex
 	joins       joinPreparation
 	// gate validates every change. selection is its choice at the start, or nil if the node was given a loaded file.
-	gate      *gate.Gate
-	selection *gate.Selection
+	gate      *reload.Validator
+	selection *reload.Selection
 }
 
 // wirePushes sets up sending and receiving configuration pushes.
@@ -52,11 +52,11 @@ func (n *node) wirePushes() (err error) {
 	if err := n.wireGate(); err != nil {
 		return err
 	}
-	n.pushes.Rollout, err = rollout.Open(rollout.Options{
-		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Hazards: n.pushes.gate.Hazards, Gate: rolloutGate{n.pushes.gate, n}, Log: n.log,
+	n.pushes.Manager, err = rollout.Open(rollout.Options{
+		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Hazards: n.pushes.gate.Hazards, Gate: rolloutValidator{n.pushes.gate, n}, Log: n.log,
 		Memo:   &n.memo,
 		Check:  n.checkPushedFile,
-		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, gate.Pushed, nil) },
+		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, reload.TriggerPush, nil) },
 		Now:    n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
 		Blocked: n.countBlocked, Unreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.file.Cluster.Witness,
 		Loaded: func() *config.File { return cmp.Or(n.running.Load(), n.file) }, AcceptedCopy: n.pushes.gate.AcceptedCopy,
@@ -119,11 +119,11 @@ func (n *node) auditRollback(ctx context.Context, number uint64, failure string)
 	n.admin.Audit(ctx, audit.Record{By: audit.System, Action: "cluster config back", Reason: failure, Affected: []string{fmt.Sprint("configuration ", number)}, Count: 1})
 }
 
-// explainDenied writes a line for each file of the configuration at path that this process may not read. It keeps the
+// explainUnreadableFiles writes a line for each file of the configuration at path that this process may not read. It keeps the
 // groups with which it has started, so its user may already have the permission.
-func explainDenied(w io.Writer, path string) {
+func explainUnreadableFiles(w io.Writer, path string) {
 	text, _ := textfile.Read(path) // the check has reported any error
-	f, _ := config.Inspect(text, path, "")
+	f, _ := config.DecodeLeniently(text, path, "")
 	if f == nil {
 		return
 	}
@@ -147,7 +147,7 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 	var out bytes.Buffer
 	var defects rollout.Defects
 	var next *config.File
-	judge := func(f *config.File, found []diagnostic.Finding) []diagnostic.Finding {
+	judge := func(f *config.File, found []strict.Finding) []strict.Finding {
 		next = f
 		return n.judgeVersion(q, &defects)(f, found)
 	}
@@ -159,24 +159,24 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 		fmt.Fprintln(&out, err)
 	}
 	if err != nil {
-		explainDenied(&out, path)
+		explainUnreadableFiles(&out, path)
 	}
 	found := rollout.Findings{Said: out.String(), Wrong: err != nil, Defects: defects}
-	if err == nil && rules.NoMailReason(n.running.Load()) == "" { // the file may already have the change
-		found.Stops = rules.NoMailReason(next)
+	if err == nil && compile.NoMailReason(n.running.Load()) == "" { // the file may already have the change
+		found.Stops = compile.NoMailReason(next)
 	}
 	return found
 }
 
 // reloadRequest asks for a reload. text, if not nil, replaces the file, and done receives the result.
 type reloadRequest struct {
-	route gate.Route
+	route reload.Trigger
 	text  []byte
 	done  chan error
 }
 
 // reloadNow has the main goroutine reload the configuration, and returns the result.
-func (n *node) reloadNow(ctx context.Context, route gate.Route, text []byte) error {
+func (n *node) reloadNow(ctx context.Context, route reload.Trigger, text []byte) error {
 	done := make(chan error, 1)
 	select {
 	case n.pushes.reloadRequests <- reloadRequest{route, text, done}:

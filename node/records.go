@@ -7,16 +7,16 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/admin"
-	"quorumta/internal/admin/alert"
-	"quorumta/internal/admin/audit"
-	"quorumta/internal/admin/rejectlog"
-	"quorumta/internal/admin/stats"
-	"quorumta/internal/mailflow"
-	"quorumta/internal/policy"
-	"quorumta/internal/system/rpc"
-	"quorumta/node/keys/enroll"
+	"quorumta/admin"
+	"quorumta/admin/alert"
+	"quorumta/admin/audit"
+	"quorumta/admin/rejectlog"
+	"quorumta/admin/stats"
+	"quorumta/internal/rpc"
+	"quorumta/node/setup"
+	"quorumta/policy"
 	"quorumta/smtp"
+	"quorumta/telemetry/mailflow"
 )
 
 // wireRecords creates the statistics, the logs of rejections and discards, and the audit log.
@@ -47,7 +47,7 @@ func (n *node) wireRecords() {
 }
 
 // auditJoin records that this node has admitted another. credential is what the other has presented.
-func (n *node) auditJoin(m enroll.Member, credential string) {
+func (n *node) auditJoin(m setup.JoiningMember, credential string) {
 	details := "address " + m.Address + "; incarnation " + m.Incarnation
 	if m.Witness {
 		details += "; witness"
@@ -83,7 +83,7 @@ func (n *node) liveWitnesses() []string {
 }
 
 // recordFailedSession adds a failed session to the rejection log. The statistics count only rejections.
-func (n *node) recordFailedSession(r smtp.Refusal) {
+func (n *node) recordFailedSession(r smtp.Rejection) {
 	c := &r.Client
 	n.records.Rejections.AddFailure(rejectlog.Refusal{
 		Stage: r.Stage, From: r.From, To: r.To, Reply: r.Reply,
@@ -101,7 +101,7 @@ func (n *node) recordDiscard(d smtp.Discard) {
 }
 
 // recordRejection adds a rejection to the rejection log and the statistics.
-func (n *node) recordRejection(r smtp.Refusal) {
+func (n *node) recordRejection(r smtp.Rejection) {
 	n.recordFailedLogin(&r)
 	n.sampleDeferred(&r)
 	c := &r.Client

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/schema"
-	"quorumta/node/internal/gate"
-	"quorumta/node/internal/retention"
-	"quorumta/node/rules"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/node/compile"
+	"quorumta/node/reload"
+	"quorumta/node/retention"
 )
 
 // reloadableKeys returns the configuration keys that a reload applies.
@@ -26,10 +26,10 @@ func isReloadable(key string) bool {
 // reload loads the configuration again and applies the reloadable keys without interrupting sessions or
 // deliveries. An invalid file changes nothing. Changed keys that need a restart are logged. text, if not nil,
 // replaces the file.
-func (n *node) reload(route gate.Route, text []byte) error {
+func (n *node) reload(route reload.Trigger, text []byte) error {
 	previous := n.loaded
 	err := n.pushes.gate.Reload(route, text, func(f *config.File) error {
-		if route != gate.Pushed {
+		if route != reload.TriggerPush {
 			if err := n.checkManualReload(f); err != nil {
 				return err
 			}
@@ -39,7 +39,7 @@ func (n *node) reload(route gate.Route, text []byte) error {
 		}
 		return n.applyConfig(f)
 	})
-	if gate.NeedsForce(err) {
+	if reload.NeedsForce(err) {
 		err = fmt.Errorf("%w; to proceed anyway, use --force", err)
 	}
 	if err != nil {
@@ -70,8 +70,8 @@ func (n *node) reload(route gate.Route, text []byte) error {
 	if len(fixed) > 0 {
 		n.log.Warn("some configuration changes require a restart", "keys", strings.Join(fixed, " "))
 	}
-	result := &api.Reloaded{Changed: len(reloadable), Keys: append([]string{}, reloadable...), Restart: append([]string{}, fixed...)}
-	result.UselessLines = gate.Describe(n.pushes.gate.UselessLines(), "")
+	result := &api.ReloadResponse{Changed: len(reloadable), Keys: append([]string{}, reloadable...), Restart: append([]string{}, fixed...)}
+	result.UselessLines = reload.DescribeFindings(n.pushes.gate.UselessLines(), "")
 	for _, line := range result.UselessLines {
 		n.log.Warn("a table was loaded with a new line that has no effect", "error", line)
 	}
@@ -85,7 +85,7 @@ func (n *node) reload(route gate.Route, text []byte) error {
 
 // switchCopies makes the running settings read the last accepted copies of the rejected files, and of no others.
 func (n *node) switchCopies() error {
-	if err := n.pushes.gate.Reload(gate.Polled, nil, n.applyConfig); err != nil {
+	if err := n.pushes.gate.Reload(reload.TriggerPoll, nil, n.applyConfig); err != nil {
 		n.log.Error("failed to switch between an edited file and its last accepted copy; retrying", "error", err)
 		return err
 	}
@@ -94,12 +94,12 @@ func (n *node) switchCopies() error {
 }
 
 // reloadAndReport reloads the configuration for an operator.
-func (n *node) reloadAndReport(ctx context.Context, q api.ReloadRequest) (*api.Reloaded, error) {
-	route := gate.Reloaded
+func (n *node) reloadAndReport(ctx context.Context, q api.ReloadRequest) (*api.ReloadResponse, error) {
+	route := reload.TriggerReload
 	if q.Force {
-		route = gate.Forced
+		route = reload.TriggerForce
 	} else if q.Partial {
-		route = gate.Partial
+		route = reload.TriggerPartial
 	}
 	before := n.running.Load().Digest()
 	if err := n.reloadNow(ctx, route, nil); err != nil {
@@ -126,7 +126,7 @@ func (n *node) editsAffectOtherNodes(before string, unapplied []string) bool {
 
 // applyConfig applies the reloadable settings of f, or returns an error.
 func (n *node) applyConfig(f *config.File) error {
-	if errs := rules.CheckTransportUsers(f, permissionDeniedText); len(errs) > 0 {
+	if errs := compile.CheckTransportUsers(f, permissionDeniedText); len(errs) > 0 {
 		return errs
 	}
 	listeners, err := n.listenersAfterReload(f)

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy/table"
-	"quorumta/node/internal/gate"
+	"quorumta/node/reload"
 	"quorumta/node/rollout"
+	"quorumta/policy/table"
 )
 
 // countAllocations returns the number of allocations in the whole process during f.
@@ -42,7 +42,7 @@ func measureChange(s *stage, n *node, path string) map[string]int64 {
 			running.Close()
 			other.Close()
 		}),
-		"reload": countAllocations(func() { s.must(n.reloadNow(s.t.Context(), gate.Forced, nil)) }),
+		"reload": countAllocations(func() { s.must(n.reloadNow(s.t.Context(), reload.TriggerForce, nil)) }),
 	}
 }
 
@@ -63,7 +63,7 @@ func TestChangeDoesNotParseUnchangedTable(t *testing.T) {
 				fmt.Fprintf(&patterns, "/^spam%d-[a-z]+@junk\\.example$/ REJECT\n", i)
 			}
 			s.must(os.WriteFile(file, []byte(patterns.String()), 0o600))
-			s.must(n.reloadNow(t.Context(), gate.Forced, nil))
+			s.must(n.reloadNow(t.Context(), reload.TriggerForce, nil))
 			measureChange(s, n, path) // the first change examines the table
 			return measureChange(s, n, path)
 		}

@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
-	"quorumta/internal/admin/audit"
-	"quorumta/node/internal/retention"
+	"quorumta/admin/audit"
+	"quorumta/node/retention"
 	"quorumta/queue"
 )
 

@@ -9,20 +9,19 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/config"
 	"quorumta/delivery"
+	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/route"
 	"quorumta/delivery/route/aliases"
-	"quorumta/delivery/thaw"
-	"quorumta/internal/config"
-	"quorumta/internal/dns"
-	"quorumta/internal/policy"
+	"quorumta/dns"
 	"quorumta/mail"
-	"quorumta/node/counting"
-	"quorumta/node/internal/domaincheck"
-	"quorumta/node/internal/hostnames"
-	"quorumta/node/internal/relaycheck"
-	"quorumta/node/rules"
+	"quorumta/node/compile"
+	"quorumta/node/counters"
+	"quorumta/node/domaincheck"
+	"quorumta/node/relaycheck"
+	"quorumta/policy"
 	"quorumta/smtp"
 )
 
@@ -31,17 +30,17 @@ import (
 type ruleBuilder struct {
 	resolver    *dns.Resolver
 	keys        *outgoing.Keys
-	directories *rules.Directories
+	directories *compile.Directories
 	aliases     *aliases.Files
-	logins      *rules.Logins
+	logins      *compile.Logins
 }
 
 // builtRules are compiled delivery rules whose resources await commit or discard.
 type builtRules struct {
 	delivery.Rules
 	names  *dns.Settings
-	opened *rules.Opened
-	logins *rules.OpenedLogins
+	opened *compile.Opened
+	logins *compile.OpenedLogins
 }
 
 // commit makes the newly opened tables and backends replace the previous ones.
@@ -59,10 +58,10 @@ type buildEnv struct {
 
 // build compiles the delivery rules of f. The caller must commit or discard the result.
 func (b *ruleBuilder) build(f *config.File, env buildEnv) (x builtRules, err error) {
-	if err := rules.CheckFIPS(f); err != nil {
+	if err := compile.CheckFIPS(f); err != nil {
 		return x, err
 	}
-	if x.names, err = rules.DNS(f); err != nil {
+	if x.names, err = compile.DNS(f); err != nil {
 		return x, err
 	}
 	if b.resolver == nil {
@@ -71,7 +70,7 @@ func (b *ruleBuilder) build(f *config.File, env buildEnv) (x builtRules, err err
 		}
 	}
 	if b.directories == nil {
-		if b.directories, err = rules.NewDirectories(env.meter("lookup")); err != nil {
+		if b.directories, err = compile.NewDirectories(env.meter("lookup")); err != nil {
 			return x, err
 		}
 	}
@@ -88,37 +87,37 @@ func (b *ruleBuilder) build(f *config.File, env buildEnv) (x builtRules, err err
 // lookup tables must be open.
 func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (err error) {
 	if b.aliases == nil {
-		b.aliases = rules.AliasFiles(env.log, f.Memo())
+		b.aliases = compile.AliasFiles(env.log, f.Memo())
 	}
 	if b.logins == nil {
-		if b.logins, err = rules.NewLogins(env.log, env.meter("login"), smtp.ClientOf); err != nil {
+		if b.logins, err = compile.NewLogins(env.log, env.meter("login"), smtp.ClientAddr); err != nil {
 			return err
 		}
 	}
 	if x.logins, err = b.logins.Open(f); err != nil {
 		return err
 	}
-	if x.Router, err = rules.Routers(f, route.Options{Resolver: b.resolver, Own: env.memberAt, Files: b.aliases, Changing: b.directories.Changing}, x.opened.Tables, env.log); err != nil {
+	if x.Router, err = compile.Routers(f, route.Options{Resolver: b.resolver, Own: env.memberAt, Files: b.aliases, Changing: b.directories.Changing}, x.opened.Tables, env.log); err != nil {
 		return err
 	}
-	if x.Transports, err = rules.Transports(f); err != nil {
+	if x.Transports, err = compile.Transports(f); err != nil {
 		return err
 	}
-	x.Vars, x.Known = rules.UsesRuleVariables(f), f.ProviderProfiles()
-	if x.Retry, err = rules.Retry(f); err != nil {
+	x.Vars, x.Known = compile.UsesRuleVariables(f), f.ProviderProfiles()
+	if x.Retry, err = compile.Retry(f); err != nil {
 		return err
 	}
-	if x.Sites, err = rules.Sites(f, env.log); err != nil {
+	if x.Sites, err = compile.Sites(f, env.log); err != nil {
 		return err
 	}
 	if b.keys == nil {
-		b.keys = rules.Keys(env.log)
+		b.keys = compile.Keys(env.log)
 	}
-	if x.Outgoing, err = rules.Outgoing(f, b.keys, rules.Lookup(b.resolver)); err != nil {
+	if x.Outgoing, err = compile.Outgoing(f, b.keys, compile.Lookup(b.resolver)); err != nil {
 		return err
 	}
-	x.Warnings, x.Freeze = rules.Warnings(f.DSN.WarnAfter), freezeSettings(f)
-	if x.DSN, err = rules.CompileDSN(f, env.log); err != nil {
+	x.Warnings, x.Freeze = compile.Warnings(f.DSN.WarnAfter), freezeSettings(f)
+	if x.DSN, err = compile.CompileDSN(f, env.log); err != nil {
 		return err
 	}
 	x.DSN.Signs = x.Outgoing.SignsReport
@@ -128,12 +127,12 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 // installDeliveryRules compiles the delivery rules of f, switches the node's resolver, tables and routers to
 // them, and returns them.
 func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
-	f.Env().BindHostnames(hostnames.New(n.queue))
+	f.Env().BindHostnames(newHostnameSet(n.queue))
 	x, err := n.ruleBuilder.build(f, buildEnv{n.loopGuard.MemberAt, n.log, n.telemetry.Meter})
 	if err != nil {
 		return delivery.Rules{}, err
 	}
-	if x.Tried, err = counting.Outcomes(f, n.counters); err != nil {
+	if x.Tried, err = counters.Outcomes(f, n.counters); err != nil {
 		x.discard()
 		return delivery.Rules{}, err
 	}
@@ -143,7 +142,7 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 	x.DSN.Now = n.queue.Time
 	x.TLS = n.security.Checker(n.resolver)
 	n.security.Set(f, n.resolver)
-	n.tokens.Want(rules.OAuthClients(f))
+	n.tokens.Want(compile.OAuthClients(f))
 	n.configureNotifier(f, x.Rules)
 	n.resolver.Apply(x.names)
 	x.commit()
@@ -155,7 +154,7 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 		}
 	}
 	n.loaded = f
-	for _, failure := range rules.LazyLoadErrors(f) {
+	for _, failure := range compile.LazyLoadErrors(f) {
 		n.log.Error("configuration problem; mail that depends on this setting will be deferred", "fault", failure.String())
 	}
 	return x.Rules, nil
@@ -185,8 +184,8 @@ func aliasFiles(f *config.File) (paths []string) {
 }
 
 // freezeSettings returns the settings of f for frozen messages.
-func freezeSettings(f *config.File) thaw.Freeze {
-	return thaw.Freeze{
+func freezeSettings(f *config.File) outcome.FreezeRules {
+	return outcome.FreezeRules{
 		Reports: f.DSN.DoubleBounce == "freeze", IgnoreAfter: time.Duration(f.Freeze.IgnoreBounceErrorsAfter),
 		ThawAfter: time.Duration(f.Freeze.AutoThaw), EndAfter: time.Duration(f.Freeze.TimeoutFrozenAfter),
 	}
@@ -205,37 +204,37 @@ func smtpLimits(f *config.File) smtp.Limits {
 func compilePolicy(f *config.File) (smtp.Policy, error) {
 	p := smtp.Policy{Env: f.Env(), Trusted: trustedNetwork(f)}
 	var err error
-	if p.Returns, err = rules.CompileReturnPaths(f); err != nil {
+	if p.Returns, err = compile.CompileReturnPaths(f); err != nil {
 		return p, err
 	}
-	if p.Rewrites, err = rules.Rewrites(f); err != nil {
+	if p.Rewrites, err = compile.Rewrites(f); err != nil {
 		return p, err
 	}
 	if f.Keep.Subjects != "" && !f.Cluster.Witness {
-		if p.Subjects, err = f.Env().Condition(f.Keep.Subjects, config.SubjectFacts()...); err != nil {
+		if p.Subjects, err = f.Env().Condition(f.Keep.Subjects, config.SubjectVariableGroups()...); err != nil {
 			return p, fmt.Errorf("keep.subjects: %w", err)
 		}
 	}
 	for _, r := range f.Priorities {
-		c, err := f.Env().Condition(r.If, config.PriorityConditions()...)
+		c, err := f.Env().Condition(r.If, config.PriorityVariableGroups()...)
 		if err != nil {
 			return p, fmt.Errorf("priority rule %s: %w", r.Name, err)
 		}
 		p.Priorities = append(p.Priorities, smtp.PriorityRule{Name: r.Name, If: c, Priority: mail.Priority(r.Priority)})
 	}
-	rcpt, err := rules.Stage(f, f.Policy.RCPT)
+	rcpt, err := compile.Stage(f, f.Policy.RCPT)
 	if err != nil {
 		return p, err
 	}
 	p.Rcpt = smtp.Rules(rcpt)
-	connect, err := rules.Stage(f, f.Policy.Connect, config.ConnectFacts()...)
+	connect, err := compile.Stage(f, f.Policy.Connect, config.ConnectVariableGroups()...)
 	if err != nil {
 		return p, err
 	}
 	if len(connect) > 0 {
 		p.Connect = smtp.Rules(connect)
 	}
-	content, err := rules.Stage(f, f.Policy.Content, policy.ContentFacts()...)
+	content, err := compile.Stage(f, f.Policy.Content, policy.ContentStageGroups()...)
 	if len(content) > 0 {
 		p.Content = smtp.ContentRules(content)
 	}

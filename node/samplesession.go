@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
-	"quorumta/node/dialogue"
-	"quorumta/node/internal/withdrawal"
+	"quorumta/node/readiness"
+	"quorumta/node/testsession"
+	"quorumta/policy"
+	"quorumta/policy/filter"
+	"quorumta/policy/providers"
 	"quorumta/smtp"
 )
 
@@ -34,41 +34,41 @@ var replyLine = regexp.MustCompile(`(?m)^< (\d{3}.*)$`)
 
 // runSampleSession tries a sample in a test session, which stores nothing. o must have one listener, and neither rate
 // limits nor greylisting. replies recognizes those of filters and policy services.
-func runSampleSession(ctx context.Context, o smtp.Options, replies *providers.Table, s withdrawal.Sample) withdrawal.Outcome {
+func runSampleSession(ctx context.Context, o smtp.Options, replies *providers.Table, s readiness.Sample) readiness.SampleOutcome {
 	addr, err := netip.ParseAddr(s.IP)
 	if err != nil {
-		return withdrawal.Unknown
+		return readiness.SampleUnknown
 	}
 	if isThrottling(replies, s.Reply) {
-		return withdrawal.Passed
+		return readiness.SamplePassed
 	}
-	hideClient(&o.Policy)
-	client := dialogue.Client{Addr: addr, TLS: s.TLS || s.Login != "", Login: s.Login, Written: true}
+	anonymizeClient(&o.Policy)
+	client := testsession.Client{Addr: addr, TLS: s.TLS || s.Login != "", Login: s.Login, Written: true}
 	var transcript strings.Builder
-	_ = dialogue.Play(ctx, o, client, bufio.NewReader(strings.NewReader(sampleScript(s))), &transcript) // the replies so far decide
+	_ = testsession.Play(ctx, o, client, bufio.NewReader(strings.NewReader(sampleScript(s))), &transcript) // the replies so far decide
 	inContent := false
 	for _, match := range replyLine.FindAllStringSubmatch(transcript.String(), -1) {
 		reply := match[1]
 		switch {
 		case reply[0] == '4' && isThrottling(replies, reply):
-			return withdrawal.Passed
+			return readiness.SamplePassed
 		case reply[0] == '4':
-			return withdrawal.Deferred
+			return readiness.SampleDeferred
 		case inContent: // rules may well reject content that is not the client's
-			return withdrawal.Passed
+			return readiness.SamplePassed
 		case reply[0] == '5':
-			return withdrawal.Rejected
+			return readiness.SampleRejected
 		}
 		inContent = reply[0] == '3'
 	}
 	if ctx.Err() != nil {
-		return withdrawal.Deferred
+		return readiness.SampleDeferred
 	}
-	return withdrawal.Unknown
+	return readiness.SampleUnknown
 }
 
 // sampleScript returns the commands and the message of a test session.
-func sampleScript(s withdrawal.Sample) string {
+func sampleScript(s readiness.Sample) string {
 	domain := probeDomain
 	if from, err := mail.ParseAddress(s.From); err == nil {
 		domain = cmp.Or(from.Domain, domain)
@@ -104,16 +104,16 @@ func newProbeSender() mail.Address {
 	return mail.Address{Local: probeUser + "-" + strings.ToLower(rand.Text()), Domain: probeDomain}
 }
 
-// hideClient makes the filters and policy services of p see the probe's identity. Rules still see the client.
-func hideClient(p *smtp.Policy) {
+// anonymizeClient makes the filters and policy services of p see the probe's identity. Rules still see the client.
+func anonymizeClient(p *smtp.Policy) {
 	chain := slices.Clone(p.Looks.Filters)
 	for i := range chain {
 		chain[i].Filter = anonymousFilter{chain[i].Filter}
 	}
 	p.Looks.Filters = chain
 	query := p.Sources.PolicyService
-	p.Sources.PolicyService = func(ctx context.Context, address string, f *policy.Facts) (string, error) {
-		probe := policy.Facts{ClientIP: netip.MustParseAddr(probeIP), ClientName: probeHost, Helo: probeHost, Sender: newProbeSender(), Recipients: f.Recipients}
+	p.Sources.PolicyService = func(ctx context.Context, address string, f *policy.Input) (string, error) {
+		probe := policy.Input{ClientIP: netip.MustParseAddr(probeIP), ClientName: probeHost, Helo: probeHost, Sender: newProbeSender(), Recipients: f.Recipients}
 		probe.Queries = f.Queries
 		probe.Content = f.Content
 		if !f.Rcpt.IsNull() {

@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/policy/providers"
-	"quorumta/node/internal/withdrawal"
+	"quorumta/node/readiness"
+	"quorumta/policy"
+	"quorumta/policy/filter"
+	"quorumta/policy/providers"
 	"quorumta/smtp"
 )
 
@@ -34,7 +34,7 @@ func (s fixedVerdict) verdict(ctx context.Context) (policy.Decision, error) {
 	return policy.Decision{Do: policy.Reject, Reply: reply}, nil
 }
 
-func (s fixedVerdict) Decide(ctx context.Context, _ *smtp.Mail) (d smtp.Decision, err error) {
+func (s fixedVerdict) Decide(ctx context.Context, _ *smtp.StageInput) (d smtp.Decision, err error) {
 	d.Decision, err = s.verdict(ctx)
 	return d, err
 }
@@ -58,23 +58,23 @@ func TestOutcomeOfASampleSession(t *testing.T) {
 	for _, tt := range []struct {
 		connect, rcpt, milter fixedVerdict
 		original              string
-		want                  withdrawal.Outcome
+		want                  readiness.SampleOutcome
 	}{
-		{want: withdrawal.Passed},
-		{connect: "SERVFAIL", want: withdrawal.Deferred},
-		{rcpt: "SERVFAIL", want: withdrawal.Deferred},
-		{rcpt: "hang", want: withdrawal.Deferred},
-		{rcpt: "450 4.7.1 Database is locked", want: withdrawal.Deferred},
-		{rcpt: "550 5.7.1 Relaying denied", want: withdrawal.Rejected},
-		{rcpt: "450 4.2.0 Greylisted, see http://postgrey.example/", want: withdrawal.Passed},
-		{milter: "451 4.7.1 Service unavailable, try again later", want: withdrawal.Deferred},
-		{milter: "451 4.3.0 Scanner is down", want: withdrawal.Deferred},
-		{milter: "hang", want: withdrawal.Deferred},
-		{milter: "451 4.7.1 Greylisting in action, please come back later", want: withdrawal.Passed},
-		{milter: "451 4.7.1 Rate limit exceeded", want: withdrawal.Passed},
-		{milter: `451 4.7.1 Ratelimit "to" exceeded`, want: withdrawal.Passed},
-		{milter: "550 5.7.1 Spam", want: withdrawal.Passed},
-		{rcpt: "SERVFAIL", original: "450 4.7.1 Greylisted, try again in 5m0s", want: withdrawal.Passed},
+		{want: readiness.SamplePassed},
+		{connect: "SERVFAIL", want: readiness.SampleDeferred},
+		{rcpt: "SERVFAIL", want: readiness.SampleDeferred},
+		{rcpt: "hang", want: readiness.SampleDeferred},
+		{rcpt: "450 4.7.1 Database is locked", want: readiness.SampleDeferred},
+		{rcpt: "550 5.7.1 Relaying denied", want: readiness.SampleRejected},
+		{rcpt: "450 4.2.0 Greylisted, see http://postgrey.example/", want: readiness.SamplePassed},
+		{milter: "451 4.7.1 Service unavailable, try again later", want: readiness.SampleDeferred},
+		{milter: "451 4.3.0 Scanner is down", want: readiness.SampleDeferred},
+		{milter: "hang", want: readiness.SampleDeferred},
+		{milter: "451 4.7.1 Greylisting in action, please come back later", want: readiness.SamplePassed},
+		{milter: "451 4.7.1 Rate limit exceeded", want: readiness.SamplePassed},
+		{milter: `451 4.7.1 Ratelimit "to" exceeded`, want: readiness.SamplePassed},
+		{milter: "550 5.7.1 Spam", want: readiness.SamplePassed},
+		{rcpt: "SERVFAIL", original: "450 4.7.1 Greylisted, try again in 5m0s", want: readiness.SamplePassed},
 	} {
 		for _, login := range []string{"", "ann"} {
 			synctest.Test(t, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestOutcomeOfASampleSession(t *testing.T) {
 				o := smtp.Options{Hostname: "mx.example", Policy: p, Listeners: []smtp.Listener{{Name: "mx", TLS: smtp.TLSOff}}, Log: slog.New(slog.DiscardHandler)}
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
-				s := withdrawal.Sample{IP: "192.0.2.1", Login: login, From: "ann@client.example", To: "bob@else.example", Reply: tt.original}
+				s := readiness.Sample{IP: "192.0.2.1", Login: login, From: "ann@client.example", To: "bob@else.example", Reply: tt.original}
 				if got := runSampleSession(ctx, o, providers.Default(), s); got != tt.want {
 					t.Errorf("%+v with login %q: got %v", tt, login, got)
 				}

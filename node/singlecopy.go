@@ -4,12 +4,12 @@ import (
 	"slices"
 
 	"quorumta/cluster/control"
-	"quorumta/node/keys/enroll"
+	"quorumta/node/setup"
 )
 
 // keepsSingleCopy reports whether some mail will be stored on only one node, even after the cluster has placed
 // replicas on the joining one.
-func (n *node) keepsSingleCopy(joining enroll.Member) bool {
+func (n *node) keepsSingleCopy(joining setup.JoiningMember) bool {
 	m := n.cluster.Map()
 	members := slices.DeleteFunc(slices.Clone(m.Members), func(x control.Member) bool { return x.Leaving || x.Name == joining.Name })
 	members = append(members, toControlMember(joining))

@@ -5,15 +5,15 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/admin"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/delivery/explain"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/admin"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/system/hopname"
+	"quorumta/internal/netutil"
 )
 
 // wireSites registers the admin API handlers for destinations.
@@ -47,9 +47,9 @@ func (n *node) wireSites() {
 func (n *node) lookupSiteName(name string) (isHop bool, setting string, hosts []string) {
 	for router, keys := range n.delivery.Routes() {
 		for _, key := range keys {
-			isHop = isHop || hopname.HasHost(key, name) || strings.EqualFold(key, name)
-			if strings.EqualFold(router, name) || strings.EqualFold(hopname.Transport(key), name) {
-				hosts = append(hosts, hopname.Label(key))
+			isHop = isHop || netutil.NextHopHasHost(key, name) || strings.EqualFold(key, name)
+			if strings.EqualFold(router, name) || strings.EqualFold(netutil.NextHopTransport(key), name) {
+				hosts = append(hosts, netutil.NextHopLabel(key))
 			}
 		}
 	}
@@ -66,8 +66,8 @@ func (n *node) lookupSiteName(name string) (isHop bool, setting string, hosts []
 	return isHop, setting, slices.Compact(hosts)
 }
 
-// siteLister converts this node's destinations to their API form.
-type siteLister struct {
+// destinationLister converts this node's destinations to their API form.
+type destinationLister struct {
 	all []*site.Site
 	// waiting counts the jobs of each destination. listed holds the next hops that the routers name.
 	waiting map[string]int
@@ -78,19 +78,19 @@ type siteLister struct {
 }
 
 // newSiteLister returns a lister for the current destinations.
-func (n *node) newSiteLister() *siteLister {
+func (n *node) newSiteLister() *destinationLister {
 	all, waiting, suspensions := n.delivery.Sites()
-	l := &siteLister{all: all, waiting: waiting, listed: map[string]bool{}, isStale: n.delivery.Stale, isSuspended: suspensions.IsSuspended}
+	l := &destinationLister{all: all, waiting: waiting, listed: map[string]bool{}, isStale: n.delivery.Stale, isSuspended: suspensions.IsSuspended}
 	for _, keys := range n.delivery.Routes() {
 		for _, key := range keys {
-			l.listed[hopname.Of(key)] = true
+			l.listed[netutil.NextHopKey(key)] = true
 		}
 	}
 	return l
 }
 
 // listAll returns all destinations, sorted by key.
-func (l *siteLister) listAll() []api.Site {
+func (l *destinationLister) listAll() []api.Site {
 	list := make([]api.Site, 0, len(l.all))
 	for _, one := range l.all {
 		list = append(list, l.describe(one, l.isStale(one)))
@@ -100,7 +100,7 @@ func (l *siteLister) listAll() []api.Site {
 
 // listNotable returns, sorted by key, the configured destinations, those with the given keys, and enough of the
 // troubled ones to include the limit worst. It examines no others in detail.
-func (l *siteLister) listNotable(keys []string, limit int) (list []api.Site) {
+func (l *destinationLister) listNotable(keys []string, limit int) (list []api.Site) {
 	type candidate struct {
 		site *site.Site
 		// weight is 0 unless the destination may be a problem.
@@ -116,7 +116,7 @@ func (l *siteLister) listNotable(keys []string, limit int) (list []api.Site) {
 		switch t := one.Trouble(); {
 		case t.Configured || wanted[one.Key()]:
 			list = append(list, l.describe(one, l.isStale(one)))
-		case (t.Failing || t.Undelivered >= api.ProblemRun) && !l.isSuspended(one):
+		case (t.Failing || t.Undelivered >= api.MinConsecutiveFailures) && !l.isSuspended(one):
 			troubled = append(troubled, candidate{one, 1 + l.waiting[one.Key()], t.Hanging})
 		case t.Failing || t.Hanging || t.Undelivered > 0:
 			troubled = append(troubled, candidate{one, 0, t.Hanging})
@@ -154,7 +154,7 @@ func sortSites(list []api.Site) []api.Site {
 }
 
 // describe returns the status of one destination.
-func (l *siteLister) describe(one *site.Site, stale bool) api.Site {
+func (l *destinationLister) describe(one *site.Site, stale bool) api.Site {
 	s := one.Status()
 	x := api.Site{
 		Key: s.Key, Hosts: s.Hosts, Connections: s.Connections, Limit: s.Limit, Waiting: l.waiting[s.Key],
@@ -175,15 +175,15 @@ func (l *siteLister) describe(one *site.Site, stale bool) api.Site {
 	if !s.Suspended.IsZero() || !s.Since.IsZero() {
 		x.Failing, x.Reason = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
 	}
-	x.Recent, x.Hang = apiOutcomes(&s), apiHang(s.Hangs)
+	x.Recent, x.Hang = toAPIOutcomes(&s), toAPIHang(s.Hangs)
 	x.Recent.Stale, x.Recent.Configured = stale, one.HasConfiguredHosts()
-	x.Recent.Listed = l.listed[hopname.Of(s.Key)]
+	x.Recent.Listed = l.listed[netutil.NextHopKey(s.Key)]
 	_, x.Recent.Refusing = one.Refusal()
 	return x
 }
 
-// apiHang summarizes a destination's hanging sessions, or returns nil if it has none.
-func apiHang(all []site.Hang) *api.SiteHang {
+// toAPIHang summarizes a destination's hanging sessions, or returns nil if it has none.
+func toAPIHang(all []site.Hang) *api.SiteHang {
 	if len(all) == 0 {
 		return nil
 	}
@@ -191,8 +191,8 @@ func apiHang(all []site.Hang) *api.SiteHang {
 	return &api.SiteHang{Host: last.Why.Host, Error: last.Why.Kind.String(), Sessions: len(all), Since: api.Time{Time: first.Since}, Noticed: api.Time{Time: last.Noticed}}
 }
 
-// apiOutcomes converts a destination's recent outcomes to their API form.
-func apiOutcomes(s *site.Status) *api.SiteOutcomes {
+// toAPIOutcomes converts a destination's recent outcomes to their API form.
+func toAPIOutcomes(s *site.Status) *api.SiteOutcomes {
 	o := &s.Outcomes
 	out := &api.SiteOutcomes{Undelivered: o.Undelivered, Domains: o.Domains, Error: s.Why.Kind.String(), Limited: s.Limited, At: api.Time{Time: time.Now()}}
 	if !o.Delivered.IsZero() {

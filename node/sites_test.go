@@ -29,7 +29,7 @@ func TestOnlyNotableSitesAreExamined(t *testing.T) {
 	add("asked", false, false)
 	add("smarthost", true, false)
 	examined := 0
-	l := &siteLister{
+	l := &destinationLister{
 		all: set.All(), waiting: map[string]int{"mx1999": 7},
 		isStale: func(s *site.Site) bool {
 			examined++

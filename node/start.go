@@ -9,8 +9,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"quorumta/internal/system/pressure"
-	"quorumta/node/launch"
+	"quorumta/internal/pressure"
 )
 
 // Serve runs the node configured at path until ctx ends or a drain is requested, and then drains it. Each
@@ -34,7 +33,7 @@ const gcPercent = 200
 // tuneMemory requests huge pages, and sets the memory limit and GC percentage unless GOMEMLIMIT or GOGC is
 // set. If neither is, the returned options let the memory gauge steer the collector.
 func tuneMemory() (o pressure.Options) {
-	_ = launch.Heap(pressure.WorkingSetBytes) // a kernel without huge pages is merely slower
+	_ = adviseHugeHeap(pressure.WorkingSetBytes) // a kernel without huge pages is merely slower
 	hasLimit := os.Getenv("GOMEMLIMIT") != ""
 	hasPercent := os.Getenv("GOGC") != ""
 	if !hasLimit {

@@ -4,7 +4,7 @@ import (
 	"runtime/debug"
 	"testing"
 
-	"quorumta/internal/system/pressure"
+	"quorumta/internal/pressure"
 )
 
 func TestEnvironmentOverridesTheMemoryLimit(t *testing.T) {

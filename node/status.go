@@ -6,11 +6,11 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/admin/api"
+	"quorumta/config"
 	"quorumta/delivery/site"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/node/internal/runas"
-	"quorumta/node/keys/acme"
+	"quorumta/node/certs"
+	"quorumta/node/sandbox"
 )
 
 // localStatus returns this node's readiness, certificates, tokens and configuration state for the cluster status.
@@ -53,13 +53,13 @@ func (n *node) wireACME() error {
 	if err != nil {
 		return err
 	}
-	n.acmeCerts, err = acme.New(acme.Options{Node: n.cluster, Data: n.file.Data, Listen: n.file.TLS.ACME, Log: n.log, Orders: orders, Commands: &acme.Commands{Start: n.startCommand}}, n.file.ACME)
+	n.acmeCerts, err = certs.NewACMEManager(certs.ACMEOptions{Node: n.cluster, Data: n.file.Data, Listen: n.file.TLS.ACME, Log: n.log, Orders: orders, Commands: &certs.Commands{Start: n.startCommand}}, n.file.ACME)
 	return err
 }
 
 // startCommand starts cmd as the node's user, without its privileges.
 func (n *node) startCommand(cmd *exec.Cmd) error {
-	account, err := runas.Account(n.running.Load(), cmd.Args)
+	account, err := sandbox.CommandAccount(n.running.Load(), cmd.Args)
 	if err != nil {
 		return err
 	}

@@ -3,9 +3,9 @@ package node
 import (
 	"cmp"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/policy/submission"
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/mail/submission"
 	"quorumta/smtp"
 )
 

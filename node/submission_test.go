@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
+	"quorumta/config"
+	"quorumta/config/value"
 )
 
 func TestSubmissionRemovesBlindCopiesByDefault(t *testing.T) {

@@ -13,29 +13,29 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/delivery/route"
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/policy"
 	"quorumta/mail"
-	"quorumta/node/counting"
-	"quorumta/node/dialogue"
+	nodecounters "quorumta/node/counters"
+	"quorumta/node/testsession"
+	"quorumta/policy"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 )
 
-// Session is a scripted SMTP session that tests a configuration's rules. It delivers and stores nothing and
+// TestSession is a scripted SMTP session that tests a configuration's rules. It delivers and stores nothing and
 // opens no listener.
-type Session struct {
+type TestSession struct {
 	File     *config.File
 	Listener *value.Listener
-	Client   dialogue.Client
+	Client   testsession.Client
 	// Name overrides the client's reverse DNS name. If it is empty, DNS is queried.
 	Name string
 }
 
 // Play runs the commands from in, and writes the replies and the result of each rule to out.
-func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) error {
+func (s *TestSession) Play(ctx context.Context, in *bufio.Reader, out io.Writer) error {
 	f := s.File
 	var m ruleBuilder
 	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
@@ -49,11 +49,11 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	if err != nil {
 		return err
 	}
-	counters, err := counting.Alone(time.Now)
+	counters, err := nodecounters.Alone(time.Now)
 	if err != nil {
 		return err
 	}
-	if err := counting.Bound(&p, f, counters); err != nil {
+	if err := nodecounters.Bound(&p, f, counters); err != nil {
 		return err
 	}
 	if p.Looks, err = buildInspection(f, m.resolver, time.Now, env.log); err != nil {
@@ -80,7 +80,7 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	o.Listeners = []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Extensions: l.Extensions, PriorityFrom: l.Priority, Submission: submissionSettings(f, l.Submission)}}
 	own := listenerOptions(f, l)
 	o.Listeners[0].Own = smtp.ListenerOptions{Strict: own.Strict, PlaintextLogins: own.PlaintextLogins, NoReverseDNS: own.NoReverseDNS}
-	return dialogue.Play(ctx, o, s.Client, in, out)
+	return testsession.Play(ctx, o, s.Client, in, out)
 }
 
 // describeStep formats the result of a rule for the operator.
@@ -123,24 +123,24 @@ func traceSources(s policy.Sources, printf func(string, ...any)) policy.Sources 
 		logLookup("does "+zone+" list "+key, reason, err)
 		return reason, err
 	}
-	s.Rejection = func(ctx context.Context, f *policy.Facts) (string, error) {
+	s.Rejection = func(ctx context.Context, f *policy.Input) (string, error) {
 		reply, err := rejection(ctx, f)
 		logLookup("routing rejection for "+f.Rcpt.String(), reply, err)
 		return reply, err
 	}
-	s.PolicyService = func(ctx context.Context, address string, f *policy.Facts) (string, error) {
+	s.PolicyService = func(ctx context.Context, address string, f *policy.Input) (string, error) {
 		action, err := service(ctx, address, f)
 		logLookup("policy service at "+address, action, err)
 		return action, err
 	}
-	verified := func(verifyAddress func(context.Context, *policy.Facts) (bool, error), addressOf func(*policy.Facts) mail.Address) func(context.Context, *policy.Facts) (bool, error) {
-		return func(ctx context.Context, f *policy.Facts) (bool, error) {
+	verified := func(verifyAddress func(context.Context, *policy.Input) (bool, error), addressOf func(*policy.Input) mail.Address) func(context.Context, *policy.Input) (bool, error) {
+		return func(ctx context.Context, f *policy.Input) (bool, error) {
 			accepts, err := verifyAddress(ctx, f)
 			logLookup("does the next hop accept "+addressOf(f).String(), accepts, err)
 			return accepts, err
 		}
 	}
-	s.Verified = verified(s.Verified, func(f *policy.Facts) mail.Address { return f.Rcpt })
-	s.SenderVerified = verified(s.SenderVerified, func(f *policy.Facts) mail.Address { return f.Sender })
+	s.Verified = verified(s.Verified, func(f *policy.Input) mail.Address { return f.Rcpt })
+	s.SenderVerified = verified(s.SenderVerified, func(f *policy.Input) mail.Address { return f.Sender })
 	return s
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/sendapi"
 	"quorumta/mail"
+	"quorumta/sendapi"
 )
 
 // endMistakenSuppression implements delivery.Options.Unsuppress.
@@ -13,5 +13,5 @@ func (n *node) endMistakenSuppression(ctx context.Context, owner mail.Applicatio
 	if owner.Kind != mail.KindNamed { // only these have a suppression list
 		return nil
 	}
-	return sendapi.EndMistakenSuppression(ctx, n.queue, owner.Name, a, age)
+	return sendapi.RemoveMistakenSuppression(ctx, n.queue, owner.Name, a, age)
 }

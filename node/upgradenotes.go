@@ -3,8 +3,8 @@ package node
 import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
-	"quorumta/internal/config"
-	"quorumta/node/rules"
+	"quorumta/config"
+	"quorumta/node/compile"
 )
 
 // safeDefaultsVersion is the first format version that only releases with the present defaults support.
@@ -22,5 +22,5 @@ func UpgradeNotes(path, name string) []string {
 	if err != nil || len(m.Members) == 0 || m.Level >= safeDefaultsVersion {
 		return nil
 	}
-	return rules.UpgradeNotes(f)
+	return compile.UpgradeNotes(f)
 }

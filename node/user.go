@@ -12,11 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorumta/delivery/transport/owner"
-	"quorumta/internal/config"
-	"quorumta/node/founding/setup"
-	"quorumta/node/launch"
-	"quorumta/node/rules"
+	"quorumta/config"
+	"quorumta/internal/runas"
+	"quorumta/node/compile"
+	"quorumta/node/setup"
 )
 
 // runsAsRootWarning applies if root starts a node with no user configured.
@@ -35,7 +34,7 @@ func privilegeWarnings(f *config.File) (warnings []string) {
 		return warnings
 	}
 	warnings = append(warnings, runsAsRootWarning)
-	if names := rules.RootsMailboxes(f); len(names) > 0 {
+	if names := compile.RootsMailboxes(f); len(names) > 0 {
 		warnings = append(warnings, "mailboxes are never written as root; these transports do not set \"user\" and will write as the owner of the mailbox or its parent directory (or as nobody if root owns it): "+strings.Join(names, ", "))
 	}
 	return warnings
@@ -47,7 +46,7 @@ func switchUser(f *config.File) error {
 	if f.User == "" {
 		return nil
 	}
-	runAs, err := owner.Lookup(f.User)
+	runAs, err := runas.Lookup(f.User)
 	if err != nil {
 		return f.ErrorAt("user", err.Error())
 	}
@@ -60,15 +59,15 @@ func switchUser(f *config.File) error {
 	if err := chownNodeFiles(f, runAs); err != nil {
 		return fmt.Errorf("cannot transfer ownership of the node's files to %s: %w", runAs, err)
 	}
-	return launch.As(runAs, requiredCapabilities(f, runAs), allowsSetUID(f))
+	return reexecAs(runAs, requiredCapabilities(f, runAs), allowsSetUID(f))
 }
 
 // permissionDeniedText explains why this process may not act as runAs, which must be the case.
-func permissionDeniedText(runAs owner.Owner) string { return runAs.Permitted().Error() }
+func permissionDeniedText(runAs runas.Owner) string { return runAs.Permitted().Error() }
 
 // permissionUncheckedText is the warning of an unprivileged check that cannot verify whether the node may act
 // as runAs.
-func permissionUncheckedText(runAs owner.Owner) string {
+func permissionUncheckedText(runAs runas.Owner) string {
 	return fmt.Sprintf("could not check whether the node can act as %s; run the check as root to verify this", runAs)
 }
 
@@ -76,7 +75,7 @@ func permissionUncheckedText(runAs owner.Owner) string {
 const firstUnprivilegedPort = 1024
 
 // requiredCapabilities returns the capabilities needed to bind privileged ports and to deliver as other users.
-func requiredCapabilities(f *config.File, runAs owner.Owner) (keep []uintptr) {
+func requiredCapabilities(f *config.File, runAs runas.Owner) (keep []uintptr) {
 	addresses := []string{f.Cluster.Listen, f.Admin.Listen, f.Admin.Metrics, f.TLS.ACME.HTTP, f.TLS.ACME.TLS}
 	for _, l := range f.Listeners {
 		addresses = append(addresses, l.Address)
@@ -89,7 +88,7 @@ func requiredCapabilities(f *config.File, runAs owner.Owner) (keep []uintptr) {
 			break
 		}
 	}
-	if rules.RunsAsOtherUsers(f, runAs) {
+	if compile.RunsAsOtherUsers(f, runAs) {
 		keep = append(keep, unix.CAP_SETUID, unix.CAP_SETGID)
 	}
 	return keep
@@ -107,7 +106,7 @@ func allowsSetUID(f *config.File) bool {
 
 // chownNodeFiles creates missing directories for runAs, and gives runAs the files that init wrote as root. It
 // changes nothing in a directory that others can write to.
-func chownNodeFiles(f *config.File, runAs owner.Owner) error {
+func chownNodeFiles(f *config.File, runAs runas.Owner) error {
 	for _, subdir := range []struct {
 		path string
 		mode fs.FileMode

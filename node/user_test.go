@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorumta/delivery/transport/owner"
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/internal/runas"
 )
 
 // TestMissingDirectoriesAreCreated checks that the data directory is private and the socket directory is
@@ -23,7 +23,7 @@ func TestMissingDirectoriesAreCreated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runAs, err := owner.Lookup(self.Username)
+	runAs, err := runas.Lookup(self.Username)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestMissingDirectoriesAreCreated(t *testing.T) {
 func TestPrivilegedPortsKeepBindCapability(t *testing.T) {
 	t.Parallel()
 	for _, f := range []*config.File{{Web: value.Web{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: value.Admin{Metrics: ":80"}}} {
-		if keep := requiredCapabilities(f, owner.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
+		if keep := requiredCapabilities(f, runas.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
 			t.Errorf("requiredCapabilities(%+v) = %v, want CAP_NET_BIND_SERVICE", f.Web, keep)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
+	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/delivery/egress"
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
-	"quorumta/internal/policy"
-	"quorumta/internal/system/textfile"
+	"quorumta/internal/textfile"
+	"quorumta/policy"
 )
 
 // passwordFileKey matches the keys of files that hold a secret on their first line.
@@ -49,7 +49,7 @@ func passwordWarnings(f *config.File) (out []string) {
 			if err != nil || login.Password == "" || strings.Contains(login.Password, "lookups.") {
 				continue // there is none, or it depends on the message
 			}
-			if password, err := template.Eval(&policy.Facts{}); err == nil {
+			if password, err := template.Eval(&policy.Input{}); err == nil {
 				warn(fmt.Sprintf("transports[%d].smtp.auth[%d].password", i, j), password)
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 
-	"quorumta/internal/admin/alert"
-	"quorumta/internal/admin/api"
+	"quorumta/admin/alert"
+	"quorumta/admin/api"
 	"quorumta/queue/event"
 )
 

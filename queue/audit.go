@@ -6,7 +6,7 @@ import (
 	"hash/fnv"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/state"

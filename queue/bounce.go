@@ -7,7 +7,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -30,13 +30,13 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, e *event.Bounced,
 	result, unknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
 	switch {
 	case err != nil:
-		return markUnknown(err, unknown)
+		return markOutcomeUnknown(err, unknown)
 	case result.OK():
 		return nil
-	case (result == state.Unknown || result == state.Stale) && unknown:
+	case (result == state.UnknownMessage || result == state.Stale) && unknown:
 		return q.confirmFromHistory(ctx, id, g.Events[0], start)
-	case result == state.Unknown, result == state.Stale:
-		return fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
+	case result == state.UnknownMessage, result == state.Stale:
+		return fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 	}
 	return fmt.Errorf("cannot bounce %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, result)
 }

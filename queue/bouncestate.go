@@ -7,8 +7,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/internal/deadletter"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -32,7 +31,7 @@ func (q *Queue) Bounces(ctx context.Context, history []state.Record) (list []Bou
 	var ids []mail.MessageID
 	var unlinked []time.Time
 	for _, r := range history {
-		notice, failure := event.NoticeOf(r.Event)
+		notice, failure := event.BounceLinkOf(r.Event)
 		ids = append(ids, notice.Bounces.IDs()...)
 		if failure && notice.Bounces == "" {
 			unlinked = append(unlinked, r.At)
@@ -50,7 +49,7 @@ func (q *Queue) Bounces(ctx context.Context, history []state.Record) (list []Bou
 	ids = slices.Compact(ids)
 	histories := map[mail.MessageID][]state.Record{}
 	for _, id := range ids[:min(len(ids), maxBounces)] {
-		b := deadletter.Follow(id, func(id mail.MessageID) []state.Record {
+		b := followMergedBounce(id, func(id mail.MessageID) []state.Record {
 			if histories[id] == nil {
 				histories[id], _, _ = q.queries.History(ctx, id) // an error makes the state unknown
 			}
@@ -75,11 +74,11 @@ func (q *Queue) DelayWarningFailed(ctx context.Context, id mail.MessageID) bool 
 	if warning == "" {
 		return false
 	}
-	result := deadletter.Follow(warning, func(id mail.MessageID) []state.Record {
+	result := followMergedBounce(warning, func(id mail.MessageID) []state.Record {
 		records, _, _ := q.queries.History(ctx, id) // an error makes the state unknown
 		return records
 	})
-	return result.State == deadletter.Failed
+	return result.State == bounceFailed
 }
 
 // searchBounce returns the DSN that was committed with an event, or "". Delay warnings, and failures before format
@@ -88,9 +87,9 @@ func (q *Queue) searchBounce(ctx context.Context, a *event.Accepted, at time.Tim
 	if a.Envelope.From.IsNull() {
 		return "", true
 	}
-	found, err := q.queries.Search(ctx, words.Query{Terms: []words.Term{
-		{Kind: words.To, Text: mail.Fold(a.Envelope.From.String())},
-		{Kind: words.Accepted, From: at, Until: at.Add(time.Millisecond)},
+	found, err := q.queries.Search(ctx, syntax.Query{Terms: []syntax.Term{
+		{Kind: syntax.To, Text: mail.Fold(a.Envelope.From.String())},
+		{Kind: syntax.Accepted, From: at, Until: at.Add(time.Millisecond)},
 	}}, "", maxBounceCandidates)
 	if err != nil {
 		return "", false

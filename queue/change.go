@@ -9,13 +9,12 @@ import (
 	"sync"
 
 	"quorumta/cluster/group"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -71,12 +70,12 @@ func (c Change) effectOf(e Effect, changed bool, err error) Effect {
 	switch {
 	case errors.Is(err, group.ErrUnknownOutcome):
 		e.Unknown = true
-	case errors.Is(err, office.ErrNotFound):
+	case errors.Is(err, leader.ErrNotFound):
 		e.Skipped = SkippedGone
 	case err != nil:
 		e.Skipped = SkippedFailed
 	case !changed:
-		e.Skipped = noEffect[c.Act]
+		e.Skipped = noEffectReasons[c.Act]
 	}
 	return e
 }
@@ -158,7 +157,7 @@ func (q *Queue) repeatRemoval(ctx context.Context, c Change, t query.Target) (ch
 			return changed, err
 		}
 	}
-	return false, fmt.Errorf("%w: the recipients of %s keep changing; try again", edit.ErrRefused, t.Message.Accepted.ID)
+	return false, fmt.Errorf("%w: the recipients of %s keep changing; try again", ErrRefused, t.Message.Accepted.ID)
 }
 
 // queuedSuccessors returns the queued recipients among the given ones and those that have replaced them, except for
@@ -195,7 +194,7 @@ func (q *Queue) Queued(ctx context.Context, id mail.MessageID) (m *state.Message
 		return stale, err
 	})
 	if err == nil && m == nil {
-		err = fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
+		err = fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 	}
 	return m, err
 }
@@ -210,14 +209,14 @@ func (q *Queue) untilCurrent(ctx context.Context, read func() (stale []uint16, e
 		if err != nil || len(stale) == 0 {
 			return err
 		}
-		if !ctxtime.Sleep(waiting, leaderTimeout/25) {
-			return noLeader(stale[0])
+		if !timeutil.Sleep(waiting, leaderTimeout/25) {
+			return noLeaderError(stale[0])
 		}
 	}
 }
 
-// noLeader returns the ErrUnavailable of a shard without a reachable leader.
-func noLeader(shard uint16) error {
+// noLeaderError returns the ErrUnavailable of a shard without a reachable leader.
+func noLeaderError(shard uint16) error {
 	return fmt.Errorf("%w: shard %d has no leader; start the nodes that are down", intake.ErrUnavailable, shard)
 }
 
@@ -238,12 +237,12 @@ func (q *Queue) eachSelected(ctx context.Context, s query.Selection, f func(shar
 			return unlocated, errors.Join(err, failed)
 		}
 		errs := make([]error, len(pages))
-		var shards panics.Group
+		var shards goroutine.Group
 		for i, p := range pages {
 			unlocated = unlocated || p.Unlocated
 			switch {
 			case p.Stale:
-				errs[i] = noLeader(p.Shard)
+				errs[i] = noLeaderError(p.Shard)
 			case len(p.Messages) > 0:
 				shards.Go(func() { errs[i] = f(p.Shard, p.Messages) })
 			}
@@ -320,23 +319,23 @@ func (q *Queue) changePage(ctx context.Context, c Change, shard uint16, page []q
 		var changed bool
 		var err error
 		switch {
-		case v.Definite() && v.Result == state.Unknown:
-			err = office.ErrNotFound
+		case v.Definite() && v.Result == state.UnknownMessage:
+			err = leader.ErrNotFound
 		case v.Definite() && (v.Result.OK() || v.Result == state.Stale):
 			changed = v.Result.OK()
 		case failed != nil: // retrying the others would time out as well
 			unknown := !v.Definite() && !v.NotProposed()
-			err = markUnknown(intake.ErrUnavailable, unknown)
-			failed = markUnknown(failed, unknown && !errors.Is(failed, group.ErrUnknownOutcome))
+			err = markOutcomeUnknown(intake.ErrUnavailable, unknown)
+			failed = markOutcomeUnknown(failed, unknown && !errors.Is(failed, group.ErrUnknownOutcome))
 		default:
 			changed, err = q.commitChange(ctx, groups[i], !v.Definite() && !v.NotProposed())
-			if !errors.Is(err, office.ErrNotFound) {
+			if !errors.Is(err, leader.ErrNotFound) {
 				failed = err
 			}
 		}
 		if err == nil && !changed {
 			changed, err = q.repeatRemoval(ctx, c, targets[i])
-			if !errors.Is(err, office.ErrNotFound) {
+			if !errors.Is(err, leader.ErrNotFound) {
 				failed = cmp.Or(failed, err)
 			}
 		}

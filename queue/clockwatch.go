@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/queue/clock"
 )
 

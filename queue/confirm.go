@@ -8,7 +8,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // maxLeaderSkew is how far the clocks of two leaders may differ.
@@ -22,7 +22,7 @@ func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, actio
 	if _, hold := action.(*event.Held); !hold {
 		_, history, err := q.Show(ctx, id)
 		if err != nil {
-			return markUnknown(err, true)
+			return markOutcomeUnknown(err, true)
 		}
 		for _, r := range history {
 			if r.Event.Kind() == action.Kind() && !r.At.Before(start.Add(-maxLeaderSkew)) && equalEvents(r.Event, action) {
@@ -30,7 +30,7 @@ func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, actio
 			}
 		}
 	}
-	return fmt.Errorf("%w: %s left the queue in the meantime; run 'quorumta queue show' for its history", office.ErrNotFound, id)
+	return fmt.Errorf("%w: %s left the queue in the meantime; run 'quorumta queue show' for its history", leader.ErrNotFound, id)
 }
 
 // equalEvents reports whether two events have the same encoding.

@@ -10,7 +10,7 @@ import (
 	"quorumta/mail/header"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // ContentPrefix returns up to maxBytes bytes from the start of a queued message or dead letter, with its header edits
@@ -26,7 +26,7 @@ func (q *Queue) ContentPrefix(ctx context.Context, id mail.MessageID, maxBytes i
 			return nil, false, err
 		}
 		if undelivered == nil {
-			return nil, false, fmt.Errorf("%w: %s has left the queue, and content can be shown only for queued messages and dead letters", office.ErrNotFound, id)
+			return nil, false, fmt.Errorf("%w: %s has left the queue, and content can be shown only for queued messages and dead letters", leader.ErrNotFound, id)
 		}
 	}
 	a := history[0].Event.(*event.Accepted)
@@ -39,7 +39,7 @@ func (q *Queue) ContentPrefix(ctx context.Context, id mail.MessageID, maxBytes i
 		}
 		text = append(text, part...)
 	}
-	text, err = io.ReadAll(header.Edited(bytes.NewReader(text), a.Header))
+	text, err = io.ReadAll(header.ApplyEdits(bytes.NewReader(text), a.Header))
 	if len(text) > maxBytes {
 		return text[:maxBytes], false, err
 	}
@@ -57,12 +57,12 @@ func (q *Queue) readPart(ctx context.Context, a *event.Accepted, n uint32) (part
 		part, err = q.crypter.Decrypt(key, a.ID, n, stored)
 		return err == nil && len(part) > 0 && (a.Parts > 0 || q.digests.Match(part, a.Digest))
 	}
-	req := office.EncodeContentRequest(a.ID, n)
-	if b, err := office.ServeContent(q.shards.View, req); err == nil && valid(b) {
+	req := leader.EncodeContentRequest(a.ID, n)
+	if b, err := leader.ServeContent(q.shards.View, req); err == nil && valid(b) {
 		return part, nil
 	}
 	for _, node := range q.members.Holders(a.ID.Shard()) {
-		if b, err := office.ContentRPC.Call(ctx, q.members.Call, node, req); err == nil && valid(b) {
+		if b, err := leader.ContentRPC.Call(ctx, q.members.Call, node, req); err == nil && valid(b) {
 			return part, nil
 		}
 	}

@@ -10,8 +10,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
-	"quorumta/queue/internal/deadletter"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -19,7 +18,7 @@ import (
 // UnreportedRecipients returns the failed recipients of a message in a replica whose bounces have failed, and those whose
 // bounces are still queued.
 func UnreportedRecipients(r state.Reader, id mail.MessageID) (dead, waiting []uint32) {
-	return deadletter.Unreported(r, id)
+	return findUnreportedRecipients(r, id)
 }
 
 // deadLetterRetention returns how long a dead letter is retained. Unlike contentRetention, it does not depend on
@@ -33,8 +32,8 @@ func (q *Queue) linkReports(g event.Group) event.Group {
 }
 
 // newLeaderTask returns the background work of a shard's active leader.
-func (q *Queue) newLeaderTask() func(context.Context, *office.Leader) {
-	sweeper := deadletter.NewSweeper(deadletter.Options{
+func (q *Queue) newLeaderTask() func(context.Context, *leader.Leader) {
+	sweeper := newDeadLetterSweeper(sweeperOptions{
 		Replicas:  &q.shards,
 		Clock:     q.clock,
 		Retention: func() time.Duration { return q.expiry().Undelivered },
@@ -42,7 +41,7 @@ func (q *Queue) newLeaderTask() func(context.Context, *office.Leader) {
 		Log:       q.o.Log,
 		Meter:     q.o.Meter,
 	})
-	return func(ctx context.Context, l *office.Leader) {
+	return func(ctx context.Context, l *leader.Leader) {
 		var sweeping sync.WaitGroup
 		sweeping.Go(func() { sweeper.Run(ctx, l) })
 		sweeping.Go(func() { q.archiveTotalsLoop(ctx, l.Shard()) })
@@ -87,7 +86,7 @@ func (q *Queue) EachRetained(ctx context.Context, s query.RetainedQuery, f func(
 	case len(shards) == 0:
 		return query.ErrNoMap
 	case q.o.Level() < event.DeadLettersVersion:
-		return office.ErrTooNew
+		return leader.ErrTooNew
 	}
 	var errs []error
 	for _, shard := range shards {
@@ -131,10 +130,10 @@ func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, only []uint32, b
 	}
 	result, unknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
 	if err != nil {
-		return markUnknown(err, unknown)
+		return markOutcomeUnknown(err, unknown)
 	}
 	if !result.OK() && !unknown {
-		return fmt.Errorf("%w among the dead letters: %s", office.ErrNotFound, id)
+		return fmt.Errorf("%w among the dead letters: %s", leader.ErrNotFound, id)
 	}
 	q.o.Log.Info("dismissed a dead letter", "id", id, "by", by)
 	return nil

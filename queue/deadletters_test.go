@@ -13,11 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/encryption"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -25,7 +25,7 @@ import (
 // failingQueue is a queue in which a test decides the outcomes.
 type failingQueue struct {
 	*testQueue
-	leader *office.Leader
+	leader *leader.Leader
 }
 
 // withFailures runs f in virtual time.
@@ -75,7 +75,7 @@ func (h failingQueue) bounce(id mail.MessageID, recipients ...uint32) mail.Messa
 	h.t.Helper()
 	h.must(h.Resolve(h.t.Context(), Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}, Report: newBounce()}))
 	history := h.LocalHistory(id)
-	notice, _ := event.NoticeOf(history[len(history)-1].Event)
+	notice, _ := event.BounceLinkOf(history[len(history)-1].Event)
 	return mail.MessageID(notice.Bounces)
 }
 
@@ -203,10 +203,10 @@ func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
 // A dead letter outlives keep.content, needs its key for as long, and is resent intact.
 func TestEncryptedDeadLetter(t *testing.T) {
 	keys := new(changingKeys)
-	key := keys.use(encryption.Generate())
+	key := keys.use(encryption.GenerateKey())
 	withFailures(t, Options{Retention: retain(Retention{Undelivered: time.Hour, Content: 10 * time.Second}), Keys: keys}, func(t *testing.T, h failingQueue) {
-		id := h.accept(2*event.MaxPart, "a@b.example")
-		want, _, err := h.ContentPrefix(t.Context(), id, 3*event.MaxPart)
+		id := h.accept(2*event.MaxPartBytes, "a@b.example")
+		want, _, err := h.ContentPrefix(t.Context(), id, 3*event.MaxPartBytes)
 		h.must(err)
 		h.reject(h.bounce(id, 0), 0, 1)
 		time.Sleep(time.Minute)
@@ -221,7 +221,7 @@ func TestEncryptedDeadLetter(t *testing.T) {
 		expectKeys(state.KeyUse{Key: key, Retained: 1})
 		resent, err := h.Resend(t.Context(), id, nil, "op", "")
 		h.must(err)
-		if got, _, err := h.ContentPrefix(t.Context(), resent, 3*event.MaxPart); err != nil || !bytes.Equal(got, want) {
+		if got, _, err := h.ContentPrefix(t.Context(), resent, 3*event.MaxPartBytes); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("the copy has %d bytes, error %v; want the original's %d", len(got), err, len(want))
 		}
 		expectKeys(state.KeyUse{Key: key, Queued: 1})

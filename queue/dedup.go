@@ -11,13 +11,13 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/group"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/search"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -49,11 +49,11 @@ type ownerShards struct {
 
 	mu sync.Mutex
 	// outages lists the shards that have no reachable leader, or no second zone. mu guards it.
-	outages map[uint16]outage
+	outages map[uint16]shardOutage
 }
 
-// outage records when a shard was first and last found unavailable.
-type outage struct{ since, last time.Time }
+// shardOutage records when a shard was first and last found unavailable.
+type shardOutage struct{ since, last time.Time }
 
 // Home returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
 // be the owner at present. It implements intake.OwnerShards.
@@ -116,7 +116,7 @@ func (own *ownerShards) MayHaveFailed(ctx context.Context, id mail.MessageID) (b
 	}
 	recipients := search.Recipients(history, nil, time.Time{})
 	hasFailed := func(r search.Recipient) bool {
-		return r.State == words.Removed || words.MatchesState(r.State, words.Failed)
+		return r.State == syntax.Removed || syntax.MatchesState(r.State, syntax.Failed)
 	}
 	return len(recipients) == 0 || slices.ContainsFunc(recipients, hasFailed), nil
 }
@@ -146,7 +146,7 @@ func (own *ownerShards) shouldWait(shard uint16) bool {
 	before := o.last.Sub(o.since) <= maxOwnerWait
 	o.last = now
 	if own.outages == nil {
-		own.outages = map[uint16]outage{}
+		own.outages = map[uint16]shardOutage{}
 	}
 	own.outages[shard] = o
 	waits := now.Sub(o.since) <= maxOwnerWait
@@ -163,7 +163,7 @@ type dedupRequest struct {
 }
 
 // First asks the shard's leader for the message with a deduplication key. It implements intake.OwnerShards.
-func (own *ownerShards) First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error) {
+func (own *ownerShards) First(ctx context.Context, shard uint16, key event.DedupKey) (mail.MessageID, error) {
 	req := dedupRequest{shard, key[:]}
 	leader := own.q.members.Leader(shard)
 	if own.q.shards.activeLeader(shard) != nil || leader == "" || leader == own.q.self.Node {
@@ -178,9 +178,9 @@ func (own *ownerShards) First(ctx context.Context, shard uint16, key event.Key) 
 // serveFirst looks up a deduplication key. It fails unless this node is the active leader, because a follower
 // may not have applied every entry.
 func (own *ownerShards) serveFirst(_ context.Context, req dedupRequest) (first mail.MessageID, err error) {
-	if own.q.shards.activeLeader(req.Shard) == nil || len(req.Key) != len(event.Key{}) {
+	if own.q.shards.activeLeader(req.Shard) == nil || len(req.Key) != len(event.DedupKey{}) {
 		return "", batch.ErrNoLeader
 	}
-	err = own.q.shards.View(req.Shard, func(r state.Reader) { first = state.FindByDeduplicationKey(r, event.Key(req.Key)) })
+	err = own.q.shards.View(req.Shard, func(r state.Reader) { first = state.FindByDeduplicationKey(r, event.DedupKey(req.Key)) })
 	return first, err
 }

@@ -3,7 +3,7 @@ package queue
 import (
 	"slices"
 
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // Helpers returns the other full replicas of a shard that may deliver its mail for this node, in a stable order.
@@ -31,9 +31,9 @@ func (q *Queue) Helpers(shard uint16) (ready []string, missing bool) {
 
 // Follower returns a Leader that only reads this node's replica of a shard that another node leads in term. It
 // returns nil if there is no healthy replica.
-func (q *Queue) Follower(shard uint16, term uint64) *office.Leader {
+func (q *Queue) Follower(shard uint16, term uint64) *leader.Leader {
 	if !q.shards.Here(shard) || !q.node.Healthy() {
 		return nil
 	}
-	return office.NewFollower(q.shards.ctx, q.leaderOptions, shard, term)
+	return leader.NewReadOnly(q.shards.ctx, q.leaderOptions, shard, term)
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -16,7 +16,7 @@ type Dispatcher interface {
 	Locator() query.Locator
 	// IsPlanned reports whether a message that has been due for some time waits only for an operator's suspension,
 	// or for its turn under a rate limit. It does not read the message.
-	IsPlanned(l *office.Leader, id mail.MessageID, overdue time.Duration) bool
+	IsPlanned(l *leader.Leader, id mail.MessageID, overdue time.Duration) bool
 }
 
 // SetDispatcher registers the component that delivers the mail.
@@ -32,13 +32,15 @@ func (q *Queue) newLocator() query.Locator {
 }
 
 // Waiting returns the mail that waits for each next hop and each suspension.
-func (q *Queue) Waiting(ctx context.Context) (query.Waiting, error) { return q.queries.Waiting(ctx) }
+func (q *Queue) Waiting(ctx context.Context) (query.WaitingMail, error) {
+	return q.queries.Waiting(ctx)
+}
 
 // longestOverdue returns how long the most overdue message of a shard has been due, apart from planned waits.
-func (q *Queue) longestOverdue(l *office.Leader, r state.Reader, now time.Time) time.Duration {
+func (q *Queue) longestOverdue(l *leader.Leader, r state.Reader, now time.Time) time.Duration {
 	d := q.dispatcher.Load()
 	row, found := q.overdue.find(l.Shard(), dueIndex{
-		read:      func(after state.DueRow, limit int) []state.DueRow { return state.Due(r, after, now, limit) },
+		read:      func(after state.DueRow, limit int) []state.DueRow { return state.DueRows(r, after, now, limit) },
 		isPlanned: func(row state.DueRow) bool { return d != nil && (*d).IsPlanned(l, row.ID, now.Sub(row.Due)) },
 	})
 	if !found {

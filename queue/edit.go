@@ -5,23 +5,22 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
 // CheckEdit returns the message that Edit would change, or the error that it would return.
-func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w edit.Request) (*state.Message, error) {
+func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w RecipientEdit) (*state.Message, error) {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return nil, err
 	}
 	m, err := q.Queued(ctx, id)
 	if err == nil {
-		_, err = edit.Plan(m, &w, 0)
+		_, err = planEdit(m, &w, 0)
 	}
 	return m, err
 }
@@ -29,7 +28,7 @@ func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w edit.Request
 // Edit changes the recipients of a message and records the operator and the reason. It returns ErrRefused if
 // the edit does not apply to the message, ErrNotFound if the message is not queued, and ErrUnavailable if the
 // shard does not respond.
-func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w edit.Request, by, reason string) error {
+func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w RecipientEdit, by, reason string) error {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return err
 	}
@@ -42,15 +41,15 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w edit.Request, by,
 		m, _, err := q.Show(ctx, id)
 		switch {
 		case err != nil:
-			return markUnknown(err, countBefore > 0)
+			return markOutcomeUnknown(err, countBefore > 0)
 		case m == nil && countBefore > 0:
 			return q.confirmFromHistory(ctx, id, tried, start)
 		case m == nil:
-			return fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
+			return fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 		}
-		edited, err := edit.Plan(m, &w, countBefore)
+		edited, err := planEdit(m, &w, countBefore)
 		if err != nil || edited == nil {
-			return markUnknown(err, countBefore > 0)
+			return markOutcomeUnknown(err, countBefore > 0)
 		}
 		edited.By = by
 		edited.Why = reason
@@ -58,7 +57,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w edit.Request, by,
 		switch {
 		case v.Definite() && v.Result.OK():
 			return nil
-		case v.Definite() && v.Result != state.Stale && v.Result != state.Unknown:
+		case v.Definite() && v.Result != state.Stale && v.Result != state.UnknownMessage:
 			return fmt.Errorf("cannot edit %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, v.Result)
 		case !v.Definite() && !v.NotProposed() && countBefore == 0:
 			countBefore = len(m.Recipients)
@@ -66,11 +65,11 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w edit.Request, by,
 		}
 		// The recipients changed (Stale), the message left the queue (Unknown), or there was no definite
 		// verdict: read the message again.
-		if !ctxtime.Sleep(ctx, wait) {
-			return markUnknown(fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, id.Shard(), v.Error()), countBefore > 0)
+		if !timeutil.Sleep(ctx, wait) {
+			return markOutcomeUnknown(fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, id.Shard(), v.Error()), countBefore > 0)
 		}
 		if err := q.awaitLeader(ctx, id.Shard()); err != nil {
-			return markUnknown(err, countBefore > 0)
+			return markOutcomeUnknown(err, countBefore > 0)
 		}
 	}
 }

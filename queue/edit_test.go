@@ -10,11 +10,9 @@ import (
 	"time"
 
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
 	"quorumta/mail"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 )
 
@@ -28,7 +26,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	var lost sync.Once
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			if _, ok := e.Groups[0].Events[0].(*event.Edited); !ok {
 				return next()
 			}
@@ -37,7 +35,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 			return results, err
 		}
 	})
-	w := edit.Request{Add: []mail.Address{recipient("b")}, Replace: []edit.Replacement{{Old: recipient("a"), New: recipient("c")}}}
+	w := RecipientEdit{Add: []mail.Address{recipient("b")}, Replace: []Replacement{{Old: recipient("a"), New: recipient("c")}}}
 	if err := h.Edit(t.Context(), id, w, "op", "test"); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +50,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
-			if err := h.Edit(t.Context(), id, edit.Request{Add: []mail.Address{recipient(fmt.Sprint(i))}}, "op", ""); err != nil {
+			if err := h.Edit(t.Context(), id, RecipientEdit{Add: []mail.Address{recipient(fmt.Sprint(i))}}, "op", ""); err != nil {
 				t.Error(err)
 			}
 		})
@@ -61,7 +59,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	if m, _ := o.Message(id); len(m.Recipients) != 3+8 {
 		t.Errorf("got %d recipients after 8 concurrent additions, want 11", len(m.Recipients))
 	}
-	rest := edit.Request{Drop: []mail.Address{recipient("b"), recipient("c")}}
+	rest := RecipientEdit{Drop: []mail.Address{recipient("b"), recipient("c")}}
 	for i := range 8 {
 		rest.Drop = append(rest.Drop, recipient(fmt.Sprint(i)))
 	}
@@ -72,7 +70,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	if k := h.kinds(id); !slices.Equal(k, want) {
 		t.Errorf("history %v, want %v", k, want)
 	}
-	if err := h.Edit(t.Context(), id, w, "op", ""); !errors.Is(err, office.ErrNotFound) {
+	if err := h.Edit(t.Context(), id, w, "op", ""); !errors.Is(err, leader.ErrNotFound) {
 		t.Errorf("Edit() of a completed message = %v, want ErrNotFound", err)
 	}
 	id = h.submit([]byte("x\r\n"), "a@b.example")
@@ -89,10 +87,10 @@ func TestEditRequiresFinalizedUpgrade(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 2 }})
 	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Edit(t.Context(), id, edit.Request{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, office.ErrTooNew) {
+	if err := h.Edit(t.Context(), id, RecipientEdit{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Edit() = %v, want ErrTooNew", err)
 	}
-	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, office.ErrTooNew) {
+	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Reroute() with a reason = %v, want ErrTooNew", err)
 	}
 	if n, err := h.countChanged(t.Context(), Change{Act: ActionReroute, Hosts: []string{"h"}, By: "op"}, query.Selection{Domain: "b.example"}); err != nil || n != 1 {

@@ -3,14 +3,13 @@ package queue
 import (
 	"fmt"
 
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
 	"quorumta/mail"
 	"quorumta/queue/content"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -38,14 +37,14 @@ func (q *Queue) spansZones() bool {
 // concealed if this node lacks the key, so that the rest can still be shown.
 func (q *Queue) reveal(m *state.Message, history []state.Record) {
 	if m != nil {
-		_, _ = content.Reveal(q.o.Keys.Ring(), &m.Accepted)
+		_, _ = content.DecryptPrivateFields(q.o.Keys.Ring(), &m.Accepted)
 	}
 	if len(history) == 0 {
 		return
 	}
 	if stored, ok := history[0].Event.(*event.Accepted); ok && stored.Concealed() {
 		a := *stored
-		_, _ = content.Reveal(q.o.Keys.Ring(), &a)
+		_, _ = content.DecryptPrivateFields(q.o.Keys.Ring(), &a)
 		history[0].Event = &a
 	}
 }
@@ -59,9 +58,9 @@ func (q *Queue) contentKey(a *event.Accepted) (*encryption.Key, error) {
 	key, err := q.o.Keys.Ring().Key(a.Encryption.Key)
 	switch {
 	case err != nil:
-		return nil, errmark.With(fmt.Errorf("cannot decrypt message %s on node %s: %w", a.ID, q.self.Node, err), edit.ErrRefused)
+		return nil, errutil.Mark(fmt.Errorf("cannot decrypt message %s on node %s: %w", a.ID, q.self.Node, err), ErrRefused)
 	case a.Concealed():
-		return nil, fmt.Errorf("cannot decrypt message %s: %w", a.ID, office.ErrDamaged)
+		return nil, fmt.Errorf("cannot decrypt message %s: %w", a.ID, leader.ErrDamaged)
 	}
 	return key, nil
 }
@@ -83,7 +82,7 @@ func (q *Queue) DecryptImport(original mail.MessageID, ev event.Event) error {
 		return err
 	case *event.Accepted:
 		e.ID = original
-		key, err := content.Reveal(q.o.Keys.Ring(), e)
+		key, err := content.DecryptPrivateFields(q.o.Keys.Ring(), e)
 		if err == nil && e.Parts == 0 {
 			e.Content, err = q.crypter.Decrypt(key, original, 0, e.Content)
 		}

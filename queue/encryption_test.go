@@ -12,18 +12,17 @@ import (
 	"time"
 
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
 // changingKeys is an encryption.Keys that a test changes.
 type changingKeys struct {
-	current atomic.Pointer[encryption.Fixed]
+	current atomic.Pointer[encryption.FixedKeys]
 }
 
 func (k *changingKeys) Ring() *encryption.Ring           { return k.current.Load().Ring() }
@@ -32,12 +31,12 @@ func (k *changingKeys) Active() (*encryption.Key, error) { return k.current.Load
 // use loads the keys and activates the last, whose ID it returns. Without keys it turns encryption off.
 func (k *changingKeys) use(lines ...string) encryption.KeyID {
 	ring, _ := encryption.ParseRing([]byte(strings.Join(lines, "\n")))
-	k.current.Store(&encryption.Fixed{Loaded: ring, ActiveID: ring.Newest().ID()})
+	k.current.Store(&encryption.FixedKeys{Loaded: ring, ActiveID: ring.Newest().ID()})
 	return ring.Newest().ID()
 }
 
 // withKeys runs f in virtual time, on a queue that retains content for a minute and does not encrypt yet.
-func withKeys(t *testing.T, f func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys)) {
+func withKeys(t *testing.T, f func(t *testing.T, h *testQueue, o *leader.Leader, keys *changingKeys)) {
 	synctest.Test(t, func(t *testing.T) {
 		keys := new(changingKeys)
 		keys.use()
@@ -51,11 +50,11 @@ func withKeys(t *testing.T, f func(t *testing.T, h *testQueue, o *office.Leader,
 
 var (
 	smallSecret = []byte("Subject: x\r\n\r\na secret\r\n")
-	largeSecret = bytes.Repeat(smallSecret, 3*event.MaxPart/len(smallSecret))
+	largeSecret = bytes.Repeat(smallSecret, 3*event.MaxPartBytes/len(smallSecret))
 )
 
 // expectContent checks what the leader would deliver for a message that submit has queued.
-func expectContent(t *testing.T, o *office.Leader, id mail.MessageID, body []byte) {
+func expectContent(t *testing.T, o *leader.Leader, id mail.MessageID, body []byte) {
 	t.Helper()
 	r, size, err := o.Content(id)
 	if err != nil {
@@ -75,9 +74,9 @@ func (h *testQueue) expectKeysInUse(want ...state.KeyUse) {
 
 // PROTOCOL 66: no source of content puts plaintext into the log, and every reader gets the plaintext back.
 func TestEncryptedContent(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *leader.Leader, keys *changingKeys) {
 		old := h.submit(smallSecret, "a@b.example")
-		key := keys.use(encryption.Generate())
+		key := keys.use(encryption.GenerateKey())
 		h.faults.set(func() { h.faults.entries = nil })
 
 		large := h.submit(largeSecret, "a@b.example")
@@ -119,13 +118,13 @@ func TestEncryptedContent(t *testing.T) {
 
 // An upload starts again if the key changes between its parts, or between its last part and its commit.
 func TestKeyChangeDuringUpload(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *leader.Leader, keys *changingKeys) {
 		var lines []string
 		for _, trigger := range []uint32{0, 0, 3} { // the first change turns encryption on
-			lines = append(lines, encryption.Generate())
+			lines = append(lines, encryption.GenerateKey())
 			var key atomic.Uint64
 			h.faults.set(func() {
-				h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+				h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 					for _, g := range e.Groups {
 						if p, ok := g.Events[0].(*event.BodyPart); ok && p.N == trigger && key.Load() == 0 {
 							key.Store(uint64(keys.use(lines...)))
@@ -150,13 +149,13 @@ func TestKeyChangeDuringUpload(t *testing.T) {
 
 // A proposal that is repeated after encryption was turned on must not become a second message.
 func TestKeyChangeBetweenProposals(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
+	withKeys(t, func(t *testing.T, h *testQueue, o *leader.Leader, keys *changingKeys) {
 		var failed atomic.Bool
 		h.faults.set(func() {
-			h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+			h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 				results, err := next()
 				if has(e, event.KindAccepted) && !failed.Swap(true) {
-					keys.use(encryption.Generate())
+					keys.use(encryption.GenerateKey())
 					return nil, group.ErrUnknownOutcome
 				}
 				return results, err
@@ -170,16 +169,16 @@ func TestKeyChangeBetweenProposals(t *testing.T) {
 }
 
 func TestWrongKeyIsATemporaryFailure(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
-		right := encryption.Generate()
+	withKeys(t, func(t *testing.T, h *testQueue, o *leader.Leader, keys *changingKeys) {
+		right := encryption.GenerateKey()
 		active := keys.use(right)
 		id := h.submit(largeSecret, "a@b.example")
 		started, err := h.Begin(t.Context(), received)
 		if err != nil {
 			t.Fatal(err)
 		}
-		keys.use(encryption.Generate())
-		keys.current.Store(&encryption.Fixed{Loaded: keys.Ring(), ActiveID: active})
+		keys.use(encryption.GenerateKey())
+		keys.current.Store(&encryption.FixedKeys{Loaded: keys.Ring(), ActiveID: active})
 
 		_, commitErr := started.Commit(submission("a@b.example"))
 		if _, _, err := h.ContentPrefix(t.Context(), id, 100); !errors.Is(err, encryption.ErrNoKey) {
@@ -190,7 +189,7 @@ func TestWrongKeyIsATemporaryFailure(t *testing.T) {
 				t.Errorf("%s() = %v, want ErrUnavailable", what, err)
 			}
 		}
-		if _, _, err := o.Content(id); !errors.Is(err, encryption.ErrNoKey) || errors.Is(err, office.ErrDamaged) {
+		if _, _, err := o.Content(id); !errors.Is(err, encryption.ErrNoKey) || errors.Is(err, leader.ErrDamaged) {
 			t.Errorf("Content() = %v, want ErrNoKey", err)
 		}
 		stale, _ := o.Message(id)
@@ -206,8 +205,8 @@ func TestWrongKeyIsATemporaryFailure(t *testing.T) {
 }
 
 func TestDeduplicationKeyDoesNotConfirmContent(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
-		keys.use(encryption.Generate())
+	withKeys(t, func(t *testing.T, h *testQueue, o *leader.Leader, keys *changingKeys) {
+		keys.use(encryption.GenerateKey())
 		s := submission("a@b.example")
 		guess := intake.NewFingerprint("ann", &s.Envelope, "<1@a.example>")
 		_, _ = guess.Write(smallSecret)
@@ -231,8 +230,8 @@ func TestDeduplicationKeyDoesNotConfirmContent(t *testing.T) {
 
 // Imported content is authenticated, and is stored under the active key and its new ID.
 func TestImportOfEncryptedMessage(t *testing.T) {
-	withKeys(t, func(t *testing.T, h *testQueue, o *office.Leader, keys *changingKeys) {
-		former, current := encryption.Generate(), encryption.Generate()
+	withKeys(t, func(t *testing.T, h *testQueue, o *leader.Leader, keys *changingKeys) {
+		former, current := encryption.GenerateKey(), encryption.GenerateKey()
 		keys.use(former)
 		formerKey := keys.Ring().Newest()
 		original, id := mail.NewMessageID(time.Now(), 9, [5]byte{1}), mail.NewMessageID(time.Now(), 1, [5]byte{2})

@@ -6,29 +6,29 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
 const (
 	// failedSweepInterval is part of the documented time in which expired content is erased.
 	failedSweepInterval = 5 * time.Second
-	// While disks are nearly full, each sweep evicts the oldest 1/evictedShare of the period for which failed mail is
+	// While disks are nearly full, each sweep evicts the oldest 1/evictionDivisor of the period for which failed mail is
 	// stored. Freed space takes up to a minute to show, so larger steps would evict more than is needed.
-	evictedShare = 10
+	evictionDivisor = 10
 )
 
 // discardFailedLoop deletes the failed mail of our own clients when it expires or its space is needed, until ctx ends.
-func (q *Queue) discardFailedLoop(ctx context.Context, l *office.Leader) {
-	for ctxtime.Sleep(ctx, failedSweepInterval) {
+func (q *Queue) discardFailedLoop(ctx context.Context, l *leader.Leader) {
+	for timeutil.Sleep(ctx, failedSweepInterval) {
 		q.discardFailed(ctx, l)
 	}
 }
 
 // discardFailed is one sweep of discardFailedLoop. It commits one batch at a time, so that mail can flow in between.
-func (q *Queue) discardFailed(ctx context.Context, l *office.Leader) {
+func (q *Queue) discardFailed(ctx context.Context, l *leader.Leader) {
 	now := l.Now() // first, so that Trusted detects any jump that affected it
 	var oldest time.Time
 	var timeline state.Timeline
@@ -63,7 +63,7 @@ func (q *Queue) failedRetention(shard uint16, oldest time.Duration) (period time
 	case errors.Is(q.members.Accepting(shard), cluster.ErrDiskFull):
 		return 0, true
 	case q.node.NearlyFull(shard):
-		return max(q.retention().Content, min(q.expiry().Failed, oldest-oldest/evictedShare)), true
+		return max(q.retention().Content, min(q.expiry().Failed, oldest-oldest/evictionDivisor)), true
 	}
 	periods := q.expiry()
 	return max(periods.Content, periods.Failed), false

@@ -8,10 +8,9 @@ import (
 	"slices"
 
 	"quorumta/mail"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -30,15 +29,15 @@ func (q *Queue) SubmitTo(ctx context.Context, store func(event.Group) error, pre
 }
 
 // FollowerOf is like Follower, but reads from view instead of a replica. view must be safe for concurrent use.
-func (q *Queue) FollowerOf(shard uint16, view office.View) *office.Leader {
+func (q *Queue) FollowerOf(shard uint16, view leader.View) *leader.Leader {
 	o := *q.leaderOptions
-	o.View = func(uint16) office.View { return view }
-	return office.NewFollower(q.shards.ctx, &o, shard, 0)
+	o.View = func(uint16) leader.View { return view }
+	return leader.NewReadOnly(q.shards.ctx, &o, shard, 0)
 }
 
 // RestoreNotes puts shared entries that an earlier process knew into effect on this node, each until it is superseded
 // or its shard's leader has been reached.
-func (q *Queue) RestoreNotes(saved []state.Note) { q.notes.Restore(saved) }
+func (q *Queue) RestoreNotes(saved []state.Entry) { q.notes.Restore(saved) }
 
 // HandoverID is like ImportID, but also fails if the shard cannot commit the message now.
 func (q *Queue) HandoverID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
@@ -70,13 +69,13 @@ func (q *Queue) chooseHandoverID(ctx context.Context, original mail.MessageID) (
 // does not suspend the message. It may modify the events.
 func (q *Queue) HandOver(ctx context.Context, g event.Group) error {
 	for _, e := range g.Events {
-		if doubted, ok := e.(*event.Doubted); ok {
+		if doubted, ok := e.(*event.InDoubt); ok {
 			doubted.Hold = q.o.HoldDoubts
 		}
 	}
 	result, err := q.proposeImport(ctx, g)
 	if err == nil && !result.OK() {
-		err = fmt.Errorf("%w: the queue did not accept %s (result %q)", edit.ErrRefused, g.ID, result)
+		err = fmt.Errorf("%w: the queue did not accept %s (result %q)", ErrRefused, g.ID, result)
 	}
 	return err
 }

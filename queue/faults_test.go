@@ -5,11 +5,11 @@ import (
 	"errors"
 	"sync"
 
-	"quorumta/cluster/group/fold"
+	"quorumta/cluster/group"
 	"quorumta/cluster/wire"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // faults is a cluster transport that injects failures.
@@ -17,7 +17,7 @@ type faults struct {
 	clusterTransport
 	mu sync.Mutex
 	// propose, if set, intercepts proposals.
-	propose func(shard uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error)
+	propose func(shard uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error)
 	// call, if set, handles RPCs in place of other nodes.
 	call      func(node, method string, request []byte) ([]byte, error)
 	accepting map[uint16]error
@@ -39,7 +39,7 @@ func (f *faults) Accepting(shard uint16) error {
 	return f.clusterTransport.Accepting(shard)
 }
 
-func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]fold.Result, error) {
+func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]group.Result, error) {
 	e, err := event.Decode(data)
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []
 	f.entries = append(f.entries, e)
 	propose := f.propose
 	f.mu.Unlock()
-	next := func() ([]fold.Result, error) { return f.clusterTransport.Propose(ctx, shard, term, data) }
+	next := func() ([]group.Result, error) { return f.clusterTransport.Propose(ctx, shard, term, data) }
 	if propose != nil {
 		return propose(shard, e, next)
 	}
@@ -81,7 +81,7 @@ func has(e event.Entry, kind event.Kind) bool {
 func (h *testQueue) kinds(id mail.MessageID) []event.Kind {
 	h.t.Helper()
 	_, records, err := h.Show(h.t.Context(), id)
-	if err != nil && !errors.Is(err, office.ErrNotFound) {
+	if err != nil && !errors.Is(err, leader.ErrNotFound) {
 		h.t.Fatal(err)
 	}
 	var kinds []event.Kind

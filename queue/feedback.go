@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/mail/feedback"
 	"quorumta/queue/event"
@@ -53,7 +53,7 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 		if err != nil {
 			return false, 0, err
 		}
-		known := state.FeedbackOf(history)
+		known := state.NewFeedbackFilter(history)
 		events := feedbackEvents(r, source, indexRecipients(history, known.Reached))
 		g := event.Group{ID: id}
 		for _, e := range events {
@@ -72,7 +72,7 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 				return false, 0, errors.New("internal error: the queue rejected the bounce or complaint as malformed")
 			}
 		}
-		if !ctxtime.Sleep(ctx, wait) {
+		if !timeutil.Sleep(ctx, wait) {
 			return false, 0, fmt.Errorf("%w: shard %d has no reachable leader", intake.ErrUnavailable, id.Shard())
 		}
 	}

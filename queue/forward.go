@@ -16,9 +16,9 @@ import (
 // round trip.
 const forwardInterval = 200 * time.Millisecond
 
-// sharesRPC reports whether a group for another node may be batched. A response waits for all of its groups,
+// canShareRPC reports whether a group for another node may be batched. A response waits for all of its groups,
 // and an RPC carries one trace context, so only new messages that are not traced qualify.
-func sharesRPC(ctx context.Context, g event.Group) bool {
+func canShareRPC(ctx context.Context, g event.Group) bool {
 	return len(g.Events) > 0 && g.Events[0].Kind() == event.KindAccepted && !trace.SpanContextFromContext(ctx).IsSampled()
 }
 

@@ -32,14 +32,14 @@ func (l *distantLeader) Call(_ context.Context, _, _ string, request []byte) (re
 }
 
 func resultForSize(size int64) state.Result {
-	return []state.Result{state.Applied, state.Repeated}[size%2]
+	return []state.Result{state.Applied, state.Resubmitted}[size%2]
 }
 
 // Concurrent messages share RPCs, each gets its own verdict, and none waits for a second round trip.
 func TestForwardedMessagesShareRPCs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := &distantLeader{delay: 200 * time.Millisecond}
-		q := &Queue{o: Options{Level: func() int { return event.Newest }}}
+		q := &Queue{o: Options{Level: func() int { return event.NewestVersion }}}
 		q.shards.open(q, leader)
 		defer q.shards.close()
 		var clients sync.WaitGroup

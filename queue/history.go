@@ -10,7 +10,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/mail/header"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -83,7 +83,7 @@ func (q *Queue) Sent(ctx context.Context, h *query.History, size int64) (io.Read
 	}
 	receivedLen := int64(len(content)) - size // the length of our Received header
 	if receivedLen < 0 {
-		return nil, errors.Join(office.ErrDamaged, fmt.Errorf("the content of %s is truncated", a.ID))
+		return nil, errors.Join(leader.ErrDamaged, fmt.Errorf("the content of %s is truncated", a.ID))
 	}
 	var edits []mail.HeaderEdit
 	for _, e := range a.Header {
@@ -92,5 +92,5 @@ func (q *Queue) Sent(ctx context.Context, h *query.History, size int64) (io.Read
 			edits = append(edits, e)
 		}
 	}
-	return header.Edited(bytes.NewReader(content[receivedLen:]), edits), nil
+	return header.ApplyEdits(bytes.NewReader(content[receivedLen:]), edits), nil
 }

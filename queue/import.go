@@ -10,7 +10,6 @@ import (
 	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/query"
@@ -96,7 +95,7 @@ func wasCanceled(history []state.Record) bool {
 func (q *Queue) ImportPart(ctx context.Context, id mail.MessageID, part *event.BodyPart) error {
 	result, err := q.proposeImport(ctx, event.Group{ID: id, Events: []event.Event{part}})
 	if err == nil && !result.OK() {
-		err = fmt.Errorf("%w: the queue did not store the content of %s (result %q)", edit.ErrRefused, id, result)
+		err = fmt.Errorf("%w: the queue did not store the content of %s (result %q)", ErrRefused, id, result)
 	}
 	return err
 }
@@ -108,12 +107,12 @@ func (q *Queue) ImportPart(ctx context.Context, id mail.MessageID, part *event.B
 func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.Event, hold event.Held) error {
 	for _, e := range changes {
 		if !slices.Contains([]event.Kind{event.KindHeld, event.KindReleased, event.KindExpanded, event.KindEdited, event.KindRerouted}, e.Kind()) {
-			return fmt.Errorf("%w: an imported message cannot have the event %q", edit.ErrRefused, e.Kind())
+			return fmt.Errorf("%w: an imported message cannot have the event %q", ErrRefused, e.Kind())
 		}
 	}
 	// A deduplication key could make the shard drop the message, and a journal report is imported separately.
 	bare := *a
-	bare.Key = event.Key{}
+	bare.Key = event.DedupKey{}
 	bare.JournalReport = ""
 	events := slices.Concat([]event.Event{&bare}, changes, []event.Event{state.ImportHold(hold.By, hold.Why)})
 	result, err := q.proposeImport(ctx, event.Group{ID: a.ID, Events: events})
@@ -123,7 +122,7 @@ func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.E
 	case result == state.Abandoned:
 		return fmt.Errorf("%w: the import of %s was withdrawn, for example because no second zone stored it", intake.ErrUnavailable, a.ID)
 	}
-	return fmt.Errorf("%w: the queue did not accept %s (result %q)", edit.ErrRefused, a.ID, result)
+	return fmt.Errorf("%w: the queue did not accept %s (result %q)", ErrRefused, a.ID, result)
 }
 
 // ImportChanges applies Expanded and Edited events to a restored message, to match a newer copy of it. It returns
@@ -131,7 +130,7 @@ func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.E
 func (q *Queue) ImportChanges(ctx context.Context, id mail.MessageID, changes []event.Event) error {
 	result, err := q.proposeImport(ctx, event.Group{ID: id, Events: changes})
 	if err == nil && !result.OK() {
-		err = fmt.Errorf("%w: message %s was changed concurrently (result %q)", edit.ErrRefused, id, result)
+		err = fmt.Errorf("%w: message %s was changed concurrently (result %q)", ErrRefused, id, result)
 	}
 	return err
 }
@@ -146,7 +145,7 @@ func (q *Queue) proposeImport(ctx context.Context, g event.Group) (state.Result,
 		return 0, fmt.Errorf("%w: %w", intake.ErrDiskFull, err)
 	}
 	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
-	return result, markUnknown(err, unknown)
+	return result, markOutcomeUnknown(err, unknown)
 }
 
 // importHints spares a replica without imported messages from being scanned for each count.

@@ -7,7 +7,6 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 func TestOnlyRemovalsAndBouncesNeedLateReturn(t *testing.T) {
@@ -25,7 +24,7 @@ func TestOnlyRemovalsAndBouncesNeedLateReturn(t *testing.T) {
 		"bounced":   {&event.Bounced{By: "op", Recipients: first}, true},
 		"removed":   {&event.Removed{By: "op"}, true},
 	} {
-		rows := new(memory.Rows)
+		rows := new(state.MemoryRows)
 		accepted := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2)}}
 		for i, e := range []event.Event{accepted, &event.Claimed{Number: 1, Recipients: first}, c.end} {
 			entry := event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: at, Events: []event.Event{e}}}}

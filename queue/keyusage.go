@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/queue/state"
 )
 

@@ -4,16 +4,15 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/queue/attempt"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // newLeaderOptions returns the options that all of this node's active leaders share.
-func (q *Queue) newLeaderOptions() *office.Options {
+func (q *Queue) newLeaderOptions() *leader.Options {
 	guard := &poisonGuard{q: q}
-	o := &office.Options{
+	o := &leader.Options{
 		Self:          q.self,
 		Shards:        &q.shards,
 		Members:       q.members,
@@ -54,10 +53,10 @@ func (q *Queue) offerForDelivery(shard uint16, ids []mail.MessageID) {
 
 // serveContent returns one part of a message's content to another node.
 func (q *Queue) serveContent(_ context.Context, request rpc.Raw) (rpc.Raw, error) {
-	return office.ServeContent(q.shards.View, request)
+	return leader.ServeContent(q.shards.View, request)
 }
 
 // serveAttempts tells a new leader whether this process may have sent the final dot in the given attempts.
-func (q *Queue) serveAttempts(_ context.Context, req attempt.Request) (attempt.Response, error) {
+func (q *Queue) serveAttempts(_ context.Context, req leader.AttemptsRequest) (leader.AttemptsResponse, error) {
 	return q.attempts.Reply(q.self.Boot, req), nil
 }

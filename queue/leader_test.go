@@ -12,15 +12,12 @@ import (
 	"time"
 
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
 	"quorumta/cluster/wire"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
-	"quorumta/queue/attempt"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // eventually waits until the condition holds.
@@ -30,7 +27,7 @@ func eventually(t *testing.T, desc string, condition func() bool) {
 }
 
 // phase returns the state of recipient n of a queued message.
-func phase(t *testing.T, o *office.Leader, id mail.MessageID, n int) roster.Recipient {
+func phase(t *testing.T, o *leader.Leader, id mail.MessageID, n int) state.Recipient {
 	t.Helper()
 	m, ok := o.Message(id)
 	if !ok {
@@ -51,7 +48,7 @@ func TestClaimsOfManyGoroutinesShareEntries(t *testing.T) {
 	gate, first := make(chan struct{}), make(chan struct{}, count)
 	h.faults.set(func() {
 		h.faults.entries = nil
-		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			first <- struct{}{}
 			<-gate
 			return next()
@@ -111,13 +108,13 @@ func TestFormerLeaderCannotClaimOrSend(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.shards.stopLeading(1)
-	if err := o.MaySend(c); !errors.Is(err, office.ErrLeadershipLost) {
+	if err := o.MaySend(c); !errors.Is(err, leader.ErrLeadershipLost) {
 		t.Errorf("MaySend() = %v, want ErrLeadershipLost", err)
 	}
-	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, office.ErrLeadershipLost) {
+	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, leader.ErrLeadershipLost) {
 		t.Errorf("Claim() = %v, want ErrLeadershipLost", err)
 	}
-	if k := h.attempts.Query(c.Key()); k != attempt.Unsent {
+	if k := h.attempts.Query(c.Key()); k != leader.AttemptUnsent {
 		t.Errorf("attempt state after a refused MaySend() = %d, want Unsent", k)
 	}
 }
@@ -130,25 +127,25 @@ func TestFencingCheckRejectsStaleClaims(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, stale := range []office.Claim{
+	for _, stale := range []leader.Claim{
 		{ID: id, Number: 2, Recipients: []uint32{0}},
 		{ID: id, Number: 1, Recipients: []uint32{9}},
 		{ID: id, Number: 1},
 		{ID: "06h0gs1jkg01jze30d67", Number: 1, Recipients: []uint32{0}},
 	} {
-		if err := o.MaySend(stale); !errors.Is(err, office.ErrStale) {
+		if err := o.MaySend(stale); !errors.Is(err, leader.ErrStale) {
 			t.Errorf("MaySend(%+v) = %v, want ErrStale", stale, err)
 		}
 	}
 	// This query tells a new leader that nothing was sent, which revokes the attempt.
 	h.attempts.Query(c.Key())
-	if err := o.MaySend(c); !errors.Is(err, office.ErrStale) {
+	if err := o.MaySend(c); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("MaySend() of a revoked attempt = %v, want ErrStale", err)
 	}
 	if err := h.Operate(t.Context(), ActionRemove, id, "op", "test"); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.MaySend(c); !errors.Is(err, office.ErrStale) {
+	if err := o.MaySend(c); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("MaySend() of a removed message = %v, want ErrStale", err)
 	}
 }
@@ -160,7 +157,7 @@ func TestCanceledClaimIsReturned(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	gone := make(chan struct{})
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			if has(e, event.KindClaimed) {
 				cancel()
 				<-gone
@@ -179,7 +176,7 @@ func TestCanceledClaimIsReturned(t *testing.T) {
 }
 
 // claimFor commits a claim on behalf of the process p.
-func (h *testQueue) claimFor(o *office.Leader, p event.Process, id mail.MessageID) {
+func (h *testQueue) claimFor(o *leader.Leader, p event.Process, id mail.MessageID) {
 	h.t.Helper()
 	claimed := &event.Claimed{Number: 1, Recipients: []uint32{0}, By: p}
 	if v := h.shards.Propose(h.t.Context(), 1, event.Group{ID: id, Events: []event.Event{claimed}}); !v.Result.OK() {
@@ -188,8 +185,8 @@ func (h *testQueue) claimFor(o *office.Leader, p event.Process, id mail.MessageI
 }
 
 // settler returns an active leader like o that runs no background tasks.
-func (h *testQueue) settler(o *office.Leader) *office.Leader {
-	s := office.New(h.Queue.leaderOptions, o.Shard(), o.Term())
+func (h *testQueue) settler(o *leader.Leader) *leader.Leader {
+	s := leader.New(h.Queue.leaderOptions, o.Shard(), o.Term())
 	h.t.Cleanup(s.End)
 	return s
 }
@@ -198,12 +195,12 @@ func (h *testQueue) settler(o *office.Leader) *office.Leader {
 func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	remote := event.Process{Node: "n2", Boot: 7}
-	resp := func(boot uint64, k ...attempt.Status) func(string, string, []byte) ([]byte, error) {
+	resp := func(boot uint64, k ...leader.AttemptStatus) func(string, string, []byte) ([]byte, error) {
 		return func(node, method string, request []byte) ([]byte, error) {
-			if node != "n2" || method != attempt.Method {
+			if node != "n2" || method != leader.AttemptsMethod {
 				return nil, wire.ErrUnreachable
 			}
-			return json.Marshal(attempt.Response{Boot: boot, Known: k})
+			return json.Marshal(leader.AttemptsResponse{Boot: boot, Known: k})
 		}
 	}
 	for _, c := range []struct {
@@ -213,11 +210,11 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 		ends    event.Kind
 		timeout time.Duration
 	}{
-		{"not sent", resp(7, attempt.Unsent), false, event.KindReturned, 0},
-		{"sent, and nobody reports it", resp(7, attempt.Lost), false, event.KindDoubted, 0},
-		{"another boot", resp(8), false, event.KindDoubted, 0},
-		{"another boot, doubts are held", resp(8), true, event.KindDoubted, 0},
-		{"silence", nil, false, event.KindDoubted, time.Second},
+		{"not sent", resp(7, leader.AttemptUnsent), false, event.KindReturned, 0},
+		{"sent, and nobody reports it", resp(7, leader.AttemptLost), false, event.KindInDoubt, 0},
+		{"another boot", resp(8), false, event.KindInDoubt, 0},
+		{"another boot, doubts are held", resp(8), true, event.KindInDoubt, 0},
+		{"silence", nil, false, event.KindInDoubt, time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := open(t, 1, Options{HoldDoubts: c.hold})
@@ -229,7 +226,7 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 			s := h.settler(o)
 			eventually(t, "settled", func() bool {
 				s.ResolveOrphanedClaims(t.Context())
-				return phase(t, o, id, 0).Phase == roster.Pending
+				return phase(t, o, id, 0).Phase == state.Pending
 			})
 			if elapsed := time.Since(start); elapsed < c.timeout {
 				t.Errorf("the claim was settled after %v, want at least %v", elapsed, c.timeout)
@@ -251,14 +248,14 @@ func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.faults.set(func() {
 		h.faults.call = func(string, string, []byte) ([]byte, error) {
-			return json.Marshal(attempt.Response{Boot: 7, Known: []attempt.Status{attempt.Waiting}})
+			return json.Marshal(leader.AttemptsResponse{Boot: 7, Known: []leader.AttemptStatus{leader.AttemptAwaitingOutcome}})
 		}
 	})
 	h.claimFor(o, event.Process{Node: "n2", Boot: 7}, id)
 	if wait := h.settler(o).ResolveOrphanedClaims(t.Context()); wait != time.Second {
 		t.Errorf("ResolveOrphanedClaims() = %v, want 1s", wait)
 	}
-	if phase(t, o, id, 0).Phase != roster.InFlight {
+	if phase(t, o, id, 0).Phase != state.InFlight {
 		t.Error("the recipient is no longer in flight")
 	}
 	// The process reports the outcome itself, through the current leader.
@@ -286,7 +283,7 @@ func TestFailedSettlementIsRetriedPromptly(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.claimFor(o, h.self, id)
 	h.faults.set(func() {
-		h.faults.propose = func(uint16, event.Entry, func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(uint16, event.Entry, func() ([]group.Result, error)) ([]group.Result, error) {
 			return nil, group.ErrNotLeader
 		}
 	})
@@ -297,13 +294,13 @@ func TestFailedSettlementIsRetriedPromptly(t *testing.T) {
 
 func TestAttemptStatesAreReportedToNewLeader(t *testing.T) {
 	h := open(t, 1, Options{})
-	sent, unsent := office.Claim{ID: "a", Number: 1}, office.Claim{ID: "a", Number: 2}
+	sent, unsent := leader.Claim{ID: "a", Number: 1}, leader.Claim{ID: "a", Number: 2}
 	h.attempts.Begin(sent.Key(), []uint32{0})
 	h.attempts.Begin(unsent.Key(), []uint32{1})
 	h.attempts.Send(sent.Key())
-	req := attempt.Request{Boot: h.self.Boot, Attempts: []attempt.Ref{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
+	req := leader.AttemptsRequest{Boot: h.self.Boot, Attempts: []leader.AttemptRef{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
 	k, err := h.serveAttempts(t.Context(), req)
-	if want := []attempt.Status{attempt.Waiting, attempt.Unsent, attempt.Unsent}; err != nil || !slices.Equal(k.Known, want) {
+	if want := []leader.AttemptStatus{leader.AttemptAwaitingOutcome, leader.AttemptUnsent, leader.AttemptUnsent}; err != nil || !slices.Equal(k.Known, want) {
 		t.Errorf("serveAttempts() = %v, %v, want %v", k.Known, err, want)
 	}
 	req.Boot++
@@ -336,7 +333,7 @@ func TestDamagedContentIsHeld(t *testing.T) {
 				t.Errorf("Content() returned damaged data: %q", b)
 			}
 		}
-		if !errors.Is(err, office.ErrDamaged) {
+		if !errors.Is(err, leader.ErrDamaged) {
 			t.Errorf("Content() with %d parts = %v, want ErrDamaged", parts, err)
 		}
 		eventually(t, "held", func() bool { m, ok := o.Message(id); return ok && m.Held })
@@ -346,7 +343,7 @@ func TestDamagedContentIsHeld(t *testing.T) {
 func TestContentOfUnknownMessageIsNotFound(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.awaitLeader()
-	if _, _, err := o.Content(h.newMessageID(1)); !errors.Is(err, office.ErrNotFound) {
+	if _, _, err := o.Content(h.newMessageID(1)); !errors.Is(err, leader.ErrNotFound) {
 		t.Errorf("Content() = %v, want ErrNotFound", err)
 	}
 }
@@ -362,7 +359,7 @@ func TestResolveRetriesUntilCommitted(t *testing.T) {
 	errs := []error{group.ErrNotLeader, group.ErrUnknownOutcome, group.ErrStopped}
 	var tries atomic.Int32
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(_ uint16, _ event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			if n := int(tries.Add(1)); n <= len(errs) {
 				return nil, errs[n-1]
 			}
@@ -393,7 +390,7 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.faults.set(func() {
-		h.faults.propose = func(uint16, event.Entry, func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(uint16, event.Entry, func() ([]group.Result, error)) ([]group.Result, error) {
 			return nil, group.ErrNotLeader
 		}
 	})
@@ -403,7 +400,7 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Resolve() = %v, want DeadlineExceeded", err)
 	}
-	if k := h.attempts.Query(c.Key()); k != attempt.Lost {
+	if k := h.attempts.Query(c.Key()); k != leader.AttemptLost {
 		t.Errorf("attempt state = %d, want Lost", k)
 	}
 }
@@ -429,7 +426,7 @@ func TestUntrustedClockPreventsExpiry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := phase(t, o, id, 0); r.Phase != roster.Pending || r.Warned != 0 || h.total() != 1 {
+	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.Warned != 0 || h.total() != 1 {
 		t.Errorf("recipient = %+v, want pending, not warned, and no DSN", r)
 	}
 	if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Warned{Recipients: []uint32{0}, Step: 1}}}); err != nil {
@@ -446,7 +443,7 @@ func TestUntrustedClockPostponesFailuresWithTheirDSN(t *testing.T) {
 	o := h.awaitLeader()
 	eventually(t, "the clock is compared for the first time", h.clock.Guard.Compared)
 	h.clock.Guard.Compare([]time.Duration{time.Hour, time.Hour}, 3)
-	for reported, want := range map[bool]roster.Phase{true: roster.Pending, false: roster.Failed} {
+	for reported, want := range map[bool]state.Phase{true: state.Pending, false: state.Failed} {
 		id := h.submit([]byte("x\r\n"), "a@b.example", "b@b.example")
 		c, err := o.Claim(t.Context(), id, []uint32{0, 1})
 		if err != nil {
@@ -465,7 +462,7 @@ func TestUntrustedClockPostponesFailuresWithTheirDSN(t *testing.T) {
 		if r := phase(t, o, id, 0); r.Phase != want {
 			t.Errorf("with DSN %t: the failed recipient is %v, want %v", reported, r.Phase, want)
 		}
-		if r := phase(t, o, id, 1); r.Phase != roster.Pending {
+		if r := phase(t, o, id, 1); r.Phase != state.Pending {
 			t.Errorf("with DSN %t: the expired recipient is %v, want pending", reported, r.Phase)
 		}
 	}
@@ -478,7 +475,7 @@ func TestInvalidOutcomesAreRejected(t *testing.T) {
 	if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{7}}}}); err == nil {
 		t.Error("Resolve() for a nonexistent recipient succeeded, want an error")
 	}
-	large := &event.Accepted{Content: make([]byte, event.MaxPart+1)}
+	large := &event.Accepted{Content: make([]byte, event.MaxPartBytes+1)}
 	if err := h.Resolve(t.Context(), Outcome{ID: id, Report: large}); err == nil {
 		t.Error("Resolve() with an oversized DSN succeeded, want an error")
 	}
@@ -492,12 +489,12 @@ func TestUnfinishedUploadsAreSweptAndHistoryPruned(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer u.Abort()
-	if _, err := u.Write(make([]byte, 2*event.MaxPart)); err != nil {
+	if _, err := u.Write(make([]byte, 2*event.MaxPartBytes)); err != nil {
 		t.Fatal(err)
 	}
 	uploads := func() uint64 {
 		var n state.Counts
-		_ = h.shards.View(o.Shard(), func(r state.Reader) { n = state.Count(r) })
+		_ = h.shards.View(o.Shard(), func(r state.Reader) { n = state.ReadCounts(r) })
 		return n.Uploads
 	}
 	eventually(t, "swept", func() bool { return uploads() == 0 })

@@ -17,7 +17,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -27,7 +27,7 @@ type testQueue struct {
 	*Queue
 	faults  *faults
 	t       *testing.T
-	leaders chan *office.Leader
+	leaders chan *leader.Leader
 	close   func()
 }
 
@@ -58,13 +58,13 @@ func openWith(t *testing.T, c cluster.Options, o Options) *testQueue {
 	}
 	o.SpoolDir = t.TempDir()
 	w := &faults{clusterTransport: node}
-	h := &testQueue{Queue: newQueue(node, w, o), faults: w, t: t, leaders: make(chan *office.Leader, 16)}
+	h := &testQueue{Queue: newQueue(node, w, o), faults: w, t: t, leaders: make(chan *leader.Leader, 16)}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 3)
 	go func() { done <- node.Run(ctx) }()
 	go func() { done <- h.Run(ctx) }()
 	go func() {
-		done <- h.RunLeaders(ctx, func(ctx context.Context, o *office.Leader) {
+		done <- h.RunLeaders(ctx, func(ctx context.Context, o *leader.Leader) {
 			h.leaders <- o
 			<-ctx.Done()
 		})
@@ -85,7 +85,7 @@ func openWith(t *testing.T, c cluster.Options, o Options) *testQueue {
 }
 
 // awaitLeader returns the next active leader that the queue starts.
-func (h *testQueue) awaitLeader() *office.Leader {
+func (h *testQueue) awaitLeader() *leader.Leader {
 	h.t.Helper()
 	select {
 	case o := <-h.leaders:
@@ -134,7 +134,7 @@ func (h *testQueue) submit(body []byte, to ...string) mail.MessageID {
 }
 
 // waitDue waits for due rows.
-func waitDue(t *testing.T, o *office.Leader, n int) []state.DueRow {
+func waitDue(t *testing.T, o *leader.Leader, n int) []state.DueRow {
 	t.Helper()
 	late := time.After(time.Minute)
 	for {
@@ -166,7 +166,7 @@ func TestMessageLifecycle(t *testing.T) {
 	if rows := o.Due(state.DueRow{}, time.Now().Add(time.Hour), 10); len(rows) != 0 {
 		t.Errorf("Due() = %v after the claim, want none", rows)
 	}
-	if _, err := o.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, office.ErrStale) {
+	if _, err := o.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("a second claim: %v, want ErrStale", err)
 	}
 	content, size, err := o.Content(id)

@@ -5,12 +5,11 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"quorumta/cluster/group/fold"
+	"quorumta/cluster/group"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
-	"quorumta/queue/skip"
 	"quorumta/queue/state"
-	"quorumta/queue/state/recent"
+	"quorumta/queue/state/rowcache"
 )
 
 // shard applies the log of one shard to this node's replica. It implements cluster.Machine, which the cluster
@@ -21,7 +20,7 @@ type shard struct {
 	id   uint16
 	feed feed.Feed[state.Record]
 	// recent caches the most recently written rows of the state.
-	recent recent.Rows
+	recent rowcache.Rows
 	// applier is owned by the goroutine that applies the log.
 	applier  state.Applier
 	notifier notifier
@@ -33,7 +32,7 @@ type shard struct {
 }
 
 // Apply applies a committed log entry to the state and notifies subscribers. It implements cluster.Machine.
-func (s *shard) Apply(view fold.View, batch fold.Batch, e fold.Entry) []fold.Result {
+func (s *shard) Apply(view group.View, batch group.Batch, e group.Entry) []group.Result {
 	entry, err := event.Decode(e.Data)
 	if err != nil {
 		panic(fmt.Sprintf("queue: entry %d of shard %d cannot be decoded: %v; "+
@@ -59,10 +58,10 @@ func (s *shard) Apply(view fold.View, batch fold.Batch, e fold.Entry) []fold.Res
 }
 
 // clusterResults converts state results to the type that package cluster expects.
-func clusterResults(results []state.Result) []fold.Result {
-	out := make([]fold.Result, len(results))
+func clusterResults(results []state.Result) []group.Result {
+	out := make([]group.Result, len(results))
 	for i, r := range results {
-		out[i] = fold.Result(r)
+		out[i] = group.Result(r)
 	}
 	return out
 }
@@ -105,15 +104,15 @@ func historyRecord(g event.Group, term uint64, ev event.Event) (state.Record, bo
 		}
 	case *event.BodyPart, *event.Renewed, *event.Swept, *event.Pruned, *event.Discarded, *event.Abandoned, *event.Suspended, *event.Audited:
 		return r, false
-	case *event.BounceEnded, *event.TotalsCopied, *event.TotalsArchived:
+	case *event.BounceCompleted, *event.TotalsCopied, *event.TotalsArchived:
 		return r, false
 	case *event.Dismissed:
 		return r, ev.Recorded
-	case *event.Requeued:
+	case *event.Resent:
 		r.ID = ev.Of
-	case *event.Noted:
+	case *event.EntrySet:
 		return r, ev.By != ""
-	case *event.Unnoted:
+	case *event.EntryDeleted:
 		return r, ev.By != ""
 	}
 	return r, g.ID != ""
@@ -134,9 +133,9 @@ func (s *shard) Publish() {}
 // Skipped is called instead of Apply for an entry that operators have chosen to skip because applying it
 // panics. It holds the messages that the entry names and rejects its groups. It accepts arbitrary bytes
 // (PROTOCOL 22).
-func (s *shard) Skipped(view fold.View, batch fold.Batch, e fold.Entry) []fold.Result {
+func (s *shard) Skipped(view group.View, batch group.Batch, e group.Entry) []group.Result {
 	s.recent.Clear()
-	held, results := skip.Entry(view, batch, s.id, e.Index, e.Term, e.Data)
+	held, results := SkipPoisonEntry(view, batch, s.id, e.Index, e.Term, e.Data)
 	for _, g := range held {
 		s.q.o.Log.Error("a log entry was skipped, so a message that it refers to has been put on hold", "id", g.ID, "shard", s.id, "entry", e.Index)
 	}
@@ -162,7 +161,7 @@ func (s *shard) Restored() {
 
 // Empty reports whether the shard has no messages, uploads or history left. It is called while the shard is
 // being retired.
-func (s *shard) Empty(view fold.View) bool { return state.Empty(view) }
+func (s *shard) Empty(view group.View) bool { return state.IsEmpty(view) }
 
 // Checksum returns the checksum of the shard's shared key-value entries. It implements cluster.Machine.
 func (s *shard) Checksum() uint64 { return s.q.notes.Checksum(s.id) }

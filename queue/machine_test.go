@@ -6,12 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster/group/fold"
+	"quorumta/cluster/group"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 // PROTOCOL 22, on a real node: an entry that panics on apply stops the shard. Once it is skipped, the shard
@@ -59,8 +58,8 @@ func TestClosingStateMachineEndsFeed(t *testing.T) {
 	h := open(t, 1, Options{})
 	s := h.shards.host(7)
 	follower := h.shards.Follow(7)
-	var view, batch = fold.View(&memory.Rows{}), fold.Batch(&memory.Rows{})
-	if !s.Empty(view) || len(s.Skipped(view, batch, fold.Entry{Index: 1, Term: 1, Data: []byte("?")})) != 0 {
+	var view, batch = group.View(&state.MemoryRows{}), group.Batch(&state.MemoryRows{})
+	if !s.Empty(view) || len(s.Skipped(view, batch, group.Entry{Index: 1, Term: 1, Data: []byte("?")})) != 0 {
 		t.Error("a new shard is not empty")
 	}
 	s.Close()
@@ -74,7 +73,7 @@ func TestClosingStateMachineEndsFeed(t *testing.T) {
 
 // Suspend takes effect immediately for all restored mail, including mail that was resumed before the backup.
 func TestSuspendHoldsAllRestoredMail(t *testing.T) {
-	rows := &memory.Rows{}
+	rows := &state.MemoryRows{}
 	at := time.UnixMilli(1_700_000_000_000).UTC()
 	accept := func(n byte) mail.MessageID {
 		id := mail.NewMessageID(at, 1, [5]byte{n})
@@ -87,7 +86,7 @@ func TestSuspendHoldsAllRestoredMail(t *testing.T) {
 	}
 	accept(1)
 	for n := range byte(2) {
-		if err := Suspend(rows, rows, 9, 3, at, at, "restore"); err != nil {
+		if err := suspendRestoredShard(rows, rows, 9, 3, at, at, "restore"); err != nil {
 			t.Fatal(err)
 		}
 		accept(2 + n)
@@ -95,18 +94,18 @@ func TestSuspendHoldsAllRestoredMail(t *testing.T) {
 			t.Errorf("CountDue() = %d, want 1", due)
 		}
 	}
-	if err := Suspend(rows, rows, 9, 3, time.Time{}, at, ""); err == nil {
+	if err := suspendRestoredShard(rows, rows, 9, 3, time.Time{}, at, ""); err == nil {
 		t.Error("Suspend() with a zero time succeeded, want an error")
 	}
 }
 
-// Suspend suspends all messages of a shard that was restored from a backup until an operator resumes them,
+// suspendRestoredShard suspends all messages of a shard that was restored from a backup until an operator resumes them,
 // because they may have been delivered since the backup was taken. This includes messages that were resumed
 // after an earlier restore.
 //
 // Call it before the shard's Raft group is first opened, with the index and term of the last entry in the
 // state. Every restored replica must get the same arguments.
-func Suspend(view fold.View, batch fold.Batch, index, term uint64, at, backup time.Time, by string) error {
+func suspendRestoredShard(view group.View, batch group.Batch, index, term uint64, at, backup time.Time, by string) error {
 	e := event.Entry{Term: term, Groups: []event.Group{{
 		At:     at.UTC().Truncate(time.Millisecond),
 		Events: []event.Event{&event.Suspended{By: by, Backup: backup.UTC().Truncate(time.Millisecond)}},

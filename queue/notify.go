@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
@@ -32,11 +32,11 @@ type notifier struct {
 	former string
 
 	mu      sync.Mutex // guards orphans
-	orphans []orphan
+	orphans []orphanedNotification
 }
 
-// orphan is the pending notification for an entry whose leader may have crashed.
-type orphan struct {
+// orphanedNotification is the pending notification for an entry whose leader may have crashed.
+type orphanedNotification struct {
 	leader  string
 	term    uint64
 	records []state.Record
@@ -61,7 +61,7 @@ func (s *shard) notify(term uint64, records []state.Record) {
 		}
 		t.orphans = nil
 	case t.former != "" && s.q.clock.Now().Sub(records[0].At) < maxOrphanAge:
-		t.orphans = append(t.orphans, orphan{t.former, term, records, slices.Clone(s.applier.Completed())})
+		t.orphans = append(t.orphans, orphanedNotification{t.former, term, records, slices.Clone(s.applier.Completed())})
 	}
 }
 

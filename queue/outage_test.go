@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
@@ -52,7 +52,7 @@ func TestDeliveryAfter451IsRecordedAsInDoubt(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute) // virtual time
 		w.net.Heal()
-		want := []event.Kind{event.KindAccepted, event.KindClaimed, event.KindDelivered, event.KindDoubted}
+		want := []event.Kind{event.KindAccepted, event.KindClaimed, event.KindDelivered, event.KindInDoubt}
 		w.within(10*time.Second, "it is in doubt", func() bool { return slices.Equal(w.kinds(leader, id), want) })
 		time.Sleep(time.Minute) // virtual time
 		if kinds := w.kinds(leader, id); !slices.Equal(kinds, want) {

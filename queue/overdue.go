@@ -27,11 +27,11 @@ type dueIndex struct {
 // stopped. A wait in between that ceases to be planned is found by the next full check. It is safe for concurrent use.
 type overdueFinder struct {
 	mu     sync.Mutex // guards shards
-	shards map[uint16]plannedRun
+	shards map[uint16]plannedWaitRange
 }
 
-// plannedRun records that all rows of a due index up to last were planned waits.
-type plannedRun struct {
+// plannedWaitRange records that all rows of a due index up to last were planned waits.
+type plannedWaitRange struct {
 	last    state.DueRow
 	expires time.Time
 }
@@ -67,7 +67,7 @@ func (f *overdueFinder) find(shard uint16, index dueIndex) (row state.DueRow, fo
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.shards == nil {
-		f.shards = map[uint16]plannedRun{}
+		f.shards = map[uint16]plannedWaitRange{}
 	}
 	f.shards[shard] = run
 	return row, found

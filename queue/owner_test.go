@@ -47,7 +47,7 @@ func TestOwnerTimeoutsRunConcurrently(t *testing.T) {
 		t.Fatalf("Home() = %d, %v, want to wait for shard %d", got, ready, order[0])
 	}
 	for shard, o := range h.owners.outages {
-		h.owners.outages[shard] = outage{since: o.since.Add(-maxOwnerWait - time.Second), last: o.last}
+		h.owners.outages[shard] = shardOutage{since: o.since.Add(-maxOwnerWait - time.Second), last: o.last}
 	}
 	if got, ready := h.owners.Home(f); got != order[2] || !ready {
 		t.Errorf("Home() after the timeout = %d, %v, want shard %d to be ready", got, ready, order[2])

@@ -8,7 +8,6 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // events returns the events that record the change for a whole message.
@@ -30,8 +29,8 @@ func (c Change) events() ([]event.Event, error) {
 	return nil, fmt.Errorf("unknown queue operation %q", c.Act)
 }
 
-// noEffect gives the usual reason why an operation leaves a message as it is.
-var noEffect = map[Action]string{
+// noEffectReasons gives the usual reason why an operation leaves a message as it is.
+var noEffectReasons = map[Action]string{
 	ActionHold: "already held", ActionRelease: "not held", ActionRetry: "a delivery is in progress", ActionRemove: SkippedGone,
 	ActionResume: "not restored from a backup", ActionReroute: "already routed this way",
 }
@@ -49,7 +48,7 @@ func (q *Queue) plan(c Change, t query.Target) (Effect, event.Group) {
 		e.Skipped = SkippedUnmatched
 		return e, g
 	}
-	p := planner{Change: c, Target: t, whole: t.IsWhole(), canRestrict: q.AllowsRecipientActions(), now: q.clock.Now()}
+	p := changePlanner{Change: c, Target: t, whole: t.IsWhole(), canRestrict: q.AllowsRecipientActions(), now: q.clock.Now()}
 	step := p.planStep()
 	e.Skipped = step.skipped
 	if t.Partial {
@@ -64,9 +63,9 @@ func (q *Queue) plan(c Change, t query.Target) (Effect, event.Group) {
 	return e, g
 }
 
-// planner decides which events apply a change to the recipients of a target, and to no others. It prefers the events
+// changePlanner decides which events apply a change to the recipients of a target, and to no others. It prefers the events
 // for a whole message, which every format version has.
-type planner struct {
+type changePlanner struct {
 	Change
 	query.Target
 	// whole is the result of Target.IsWhole, and canRestrict that of Queue.AllowsRecipientActions.
@@ -74,15 +73,15 @@ type planner struct {
 	now                time.Time
 }
 
-// step is a planned change of one message, or the reason for skipping it.
-type step struct {
+// plannedChange is a planned change of one message, or the reason for skipping it.
+type plannedChange struct {
 	events  []event.Event
 	changed []uint32
 	skipped string
 }
 
 // planStep plans the change.
-func (p *planner) planStep() step {
+func (p *changePlanner) planStep() plannedChange {
 	switch p.Act {
 	case ActionHold:
 		return p.hold()
@@ -99,12 +98,12 @@ func (p *planner) planStep() step {
 }
 
 // selected returns the target's recipients that match.
-func (p *planner) selected(match func(*roster.Recipient) bool) []uint32 {
+func (p *changePlanner) selected(match func(*state.Recipient) bool) []uint32 {
 	return slices.DeleteFunc(slices.Clone(p.Recipients), func(n uint32) bool { return !match(&p.Message.Recipients[n]) })
 }
 
 // others returns the recipients outside the target that match.
-func (p *planner) others(match func(*roster.Recipient) bool) (list []uint32) {
+func (p *changePlanner) others(match func(*state.Recipient) bool) (list []uint32) {
 	for n := range uint32(len(p.Message.Recipients)) {
 		if _, selected := slices.BinarySearch(p.Recipients, n); !selected && match(&p.Message.Recipients[n]) {
 			list = append(list, n)
@@ -115,61 +114,61 @@ func (p *planner) others(match func(*roster.Recipient) bool) (list []uint32) {
 
 // changing returns the step that changes recipients: with the event for the whole message if whole is set, and
 // otherwise with restricted. It skips the message if there are none.
-func (p *planner) changing(recipients []uint32, whole bool, restricted event.Event) step {
+func (p *changePlanner) changing(recipients []uint32, whole bool, restricted event.Event) plannedChange {
 	if len(recipients) == 0 {
-		return step{skipped: noEffect[p.Act]}
+		return plannedChange{skipped: noEffectReasons[p.Act]}
 	}
 	events := []event.Event{restricted}
 	if whole {
 		events, _ = p.events() // the action is valid
 	}
-	return step{events: events, changed: recipients}
+	return plannedChange{events: events, changed: recipients}
 }
 
 // isPending reports whether a recipient waits for its next attempt.
-func isPending(r *roster.Recipient) bool { return r.Phase == roster.Pending }
+func isPending(r *state.Recipient) bool { return r.Phase == state.Pending }
 
-// isFree reports whether a recipient is queued and has no hold of its own.
-func isFree(r *roster.Recipient) bool {
-	return r.Phase.IsQueued() && r.Phase != roster.Held && r.Hold == nil
+// isQueuedWithoutHold reports whether a recipient is queued and has no hold of its own.
+func isQueuedWithoutHold(r *state.Recipient) bool {
+	return r.Phase.IsQueued() && r.Phase != state.Held && r.Hold == nil
 }
 
 // hold plans a hold. That of a whole message adds to the holds of policy rules.
-func (p *planner) hold() step {
+func (p *changePlanner) hold() plannedChange {
 	if p.Message.IsHeldAsWhole() {
-		return step{skipped: noEffect[p.Act]}
+		return plannedChange{skipped: noEffectReasons[p.Act]}
 	}
-	list := p.selected(func(r *roster.Recipient) bool { return isFree(r) || (p.whole && r.IsQuarantined()) })
+	list := p.selected(func(r *state.Recipient) bool { return isQueuedWithoutHold(r) || (p.whole && r.IsQuarantined()) })
 	return p.changing(list, p.whole, &event.Held{By: p.By, Why: p.Reason, Recipients: list})
 }
 
 // release plans a release, which leaves restored recipients paused.
-func (p *planner) release() step {
+func (p *changePlanner) release() plannedChange {
 	heldAsWhole := p.Message.IsHeldAsWhole()
 	keepsQuarantine := p.KeepQuarantine != nil && p.KeepQuarantine(p.Message)
-	stays := func(r *roster.Recipient) bool { return state.IsPaused(r) || (keepsQuarantine && r.IsQuarantined()) }
+	stays := func(r *state.Recipient) bool { return state.IsPaused(r) || (keepsQuarantine && r.IsQuarantined()) }
 	staying := p.selected(stays)
-	list := p.selected(func(r *roster.Recipient) bool { return !stays(r) && (heldAsWhole || !isFree(r)) })
+	list := p.selected(func(r *state.Recipient) bool { return !stays(r) && (heldAsWhole || !isQueuedWithoutHold(r)) })
 	switch {
-	case p.whole && heldAsWhole && len(staying) > 0 && len(list) == len(p.selected(isFree)):
-		return step{events: []event.Event{&event.Released{By: p.By, Why: p.Reason, Own: true}}, changed: list}
+	case p.whole && heldAsWhole && len(staying) > 0 && len(list) == len(p.selected(isQueuedWithoutHold)):
+		return plannedChange{events: []event.Event{&event.Released{By: p.By, Why: p.Reason, Own: true}}, changed: list}
 	case len(list) > 0:
 		return p.changing(list, p.whole && len(staying) == 0, &event.Released{By: p.By, Why: p.Reason, Recipients: list, Exempt: heldAsWhole})
-	case len(p.selected((*roster.Recipient).IsQuarantined)) > 0:
-		return step{skipped: SkippedQuarantined}
+	case len(p.selected((*state.Recipient).IsQuarantined)) > 0:
+		return plannedChange{skipped: SkippedQuarantined}
 	case p.Message.Suspended || len(staying) > 0:
-		return step{skipped: "restored from a backup; use quorumta queue release --restored"}
+		return plannedChange{skipped: "restored from a backup; use quorumta queue release --restored"}
 	}
-	return step{skipped: noEffect[p.Act]}
+	return plannedChange{skipped: noEffectReasons[p.Act]}
 }
 
 // retry plans a retry.
-func (p *planner) retry() step {
+func (p *changePlanner) retry() plannedChange {
 	switch m := p.Message; {
-	case m.Held || m.Suspended || len(p.selected(isFree)) == 0:
-		return step{skipped: "held; release it first"}
+	case m.Held || m.Suspended || len(p.selected(isQueuedWithoutHold)) == 0:
+		return plannedChange{skipped: "held; release it first"}
 	case m.Accepted.NotBefore().After(p.now):
-		return step{skipped: "scheduled for later by its sender"}
+		return plannedChange{skipped: "scheduled for later by its sender"}
 	}
 	list := p.selected(isPending)
 	whole := p.whole || (!p.canRestrict && len(p.others(isPending)) == 0)
@@ -178,10 +177,10 @@ func (p *planner) retry() step {
 
 // remove plans a removal. That of a whole message also deletes the content that is retained for its completed
 // recipients, which a filter on recipients must not do.
-func (p *planner) remove() step {
-	mayBeResent := func(r *roster.Recipient) bool {
-		failed := r.Phase == roster.Failed || r.Phase == roster.Expired || r.Phase == roster.Bounced
-		return failed || (r.Phase == roster.Delivered && p.Message.Accepted.Keep)
+func (p *changePlanner) remove() plannedChange {
+	mayBeResent := func(r *state.Recipient) bool {
+		failed := r.Phase == state.Failed || r.Phase == state.Expired || r.Phase == state.Bounced
+		return failed || (r.Phase == state.Delivered && p.Message.Accepted.Keep)
 	}
 	whole := p.whole && (!p.Filtered || len(p.others(mayBeResent)) == 0)
 	drop := &event.Edited{By: p.By, Why: p.Reason, Drop: p.Recipients, Count: uint32(len(p.Message.Recipients)), Removal: p.canRestrict}
@@ -189,14 +188,14 @@ func (p *planner) remove() step {
 }
 
 // resume plans the end of the pause after a restore or an import. Recipients outside the target stay paused.
-func (p *planner) resume() step {
+func (p *changePlanner) resume() plannedChange {
 	if !p.Message.Suspended {
 		list := p.selected(state.IsPaused)
 		return p.changing(list, false, &event.Released{By: p.By, Why: p.Reason, Recipients: list})
 	}
 	s := p.changing(p.Recipients, true, nil)
 	pause := state.ImportHold("", "")
-	pause.Recipients = p.others(isFree)
+	pause.Recipients = p.others(isQueuedWithoutHold)
 	if len(pause.Recipients) > 0 {
 		s.events = slices.Insert(s.events, 0, event.Event(pause))
 	}
@@ -204,10 +203,10 @@ func (p *planner) resume() step {
 }
 
 // reroute plans a routing override, or its end.
-func (p *planner) reroute() step {
+func (p *changePlanner) reroute() plannedChange {
 	list := slices.DeleteFunc(slices.Clone(p.Recipients), func(n uint32) bool { return slices.Equal(p.Message.HostsOf(n), p.Hosts) })
 	if len(list) == 0 && len(p.Hosts) == 0 {
-		return step{skipped: "not rerouted"}
+		return plannedChange{skipped: "not rerouted"}
 	}
 	return p.changing(list, p.whole, &event.Rerouted{By: p.By, Hosts: p.Hosts, Why: p.Reason, Recipients: list})
 }

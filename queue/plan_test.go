@@ -10,9 +10,8 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // must fails the test if err is not nil.
@@ -49,7 +48,7 @@ func (h *testQueue) describeRecipients(id mail.MessageID) string {
 			name = "restored"
 		case r.Phase.IsQueued() && m.Held:
 			name = "held"
-		case r.Phase == roster.Pending && r.Due.After(h.clock.Now().Add(time.Minute)):
+		case r.Phase == state.Pending && r.Due.After(h.clock.Now().Add(time.Minute)):
 			name = "deferred"
 		}
 		list = append(list, name+strings.Join(append([]string{""}, m.HostsOf(uint32(n))...), ">"))
@@ -67,7 +66,7 @@ func (h *testQueue) changeAll(c Change, s query.Selection) (effects []Effect) {
 
 func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 	reroute := Change{Act: ActionReroute, Hosts: []string{"new"}}
-	for _, level := range []int{13, event.Newest} {
+	for _, level := range []int{13, event.NewestVersion} {
 		h := open(t, 1, Options{Level: func() int { return level }})
 		h.awaitLeader()
 		for _, c := range []struct {
@@ -84,7 +83,7 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 			for _, selection := range []string{"", "to:a@gone.example", "host:mx.gone.example", `reply:"gone busy"`, "gone.example"} {
 				s := query.Selection{Domain: "gone.example"}
 				if selection != "" {
-					q, err := words.Parse(selection, time.Now())
+					q, err := syntax.Parse(selection, time.Now())
 					h.must(err)
 					s = query.Selection{Query: &q}
 				}

@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
 	"quorumta/queue/event"
-	"quorumta/queue/internal/dryrun"
 	"quorumta/queue/state"
 )
 
@@ -26,7 +25,7 @@ type poisonGuard struct {
 	checked atomic.Pointer[time.Time]
 }
 
-// admits reports whether a group may enter the log. It implements office.Options.Admits.
+// admits reports whether a group may enter the log. It implements leader.Options.Admits.
 func (p *poisonGuard) admits(g event.Group) bool {
 	if len(g.Events) == 0 {
 		return true
@@ -69,7 +68,7 @@ func (p *poisonGuard) isArmed() bool {
 func (p *poisonGuard) dryRun(g event.Group) (err error) {
 	defer func() {
 		if panicked := recover(); panicked != nil {
-			err = panics.Report(p.q.o.Log, "the dry run of "+string(g.ID), panicked)
+			err = goroutine.ReportPanic(p.q.o.Log, "the dry run of "+string(g.ID), panicked)
 		}
 	}()
 	g.At = p.q.clock.Now()
@@ -79,7 +78,7 @@ func (p *poisonGuard) dryRun(g event.Group) (err error) {
 	}
 	// Without a replica, the proposal fails by itself.
 	_ = p.q.shards.View(g.ID.Shard(), func(r state.Reader) {
-		rows := dryrun.Over(r)
+		rows := newDryRunRows(r)
 		state.Apply(rows, rows, math.MaxInt64, entry.Term, entry)
 	})
 	return nil

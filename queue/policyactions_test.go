@@ -7,12 +7,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/mail"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/state"
 )
 
 // treatedSubmission returns a submission in which one rule sets a variable for recipient a, and another holds
@@ -54,11 +53,11 @@ func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 	h.close()
 	h = openOn(t, fs, 1, Options{})
 	o := h.awaitLeader()
-	if m, ok := o.Message(old); !ok || m.Recipients[0].Phase != roster.Pending || !m.Handling(0).IsZero() {
+	if m, ok := o.Message(old); !ok || m.Recipients[0].Phase != state.Pending || !m.Handling(0).IsZero() {
 		t.Errorf("message from before the upgrade = %+v, want pending with no handling", m)
 	}
 	m, ok := o.Message(id)
-	if !ok || m.Held || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != roster.Held || m.HoldReason(1) != "held by rule ask" {
+	if !ok || m.Held || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held || m.HoldReason(1) != "held by rule ask" {
 		t.Errorf("message after restart = %+v, want folder=junk for recipient 0 and recipient 1 held by rule", m)
 	}
 }
@@ -83,10 +82,10 @@ func TestReleasingOneRecipient(t *testing.T) {
 	if totals, err := h.Count(t.Context()); err != nil || totals.Held != 1 {
 		t.Errorf("Count() = %+v, %v, want 1 held", totals, err)
 	}
-	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, office.ErrStale) {
+	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("Claim() of a held recipient = %v, want ErrStale", err)
 	}
-	if _, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("a")}, "op", ""); !errors.Is(err, edit.ErrRefused) {
+	if _, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("a")}, "op", ""); !errors.Is(err, ErrRefused) {
 		t.Errorf("ReleaseRecipients() of a recipient that is not held = %v, want ErrRefused", err)
 	}
 	if n, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("b")}, "op", ""); err != nil || n != 1 {
@@ -95,7 +94,7 @@ func TestReleasingOneRecipient(t *testing.T) {
 	if _, err := o.Claim(t.Context(), id, []uint32{0, 1}); err != nil {
 		t.Error(err)
 	}
-	if _, err := o.Claim(t.Context(), id, []uint32{2}); !errors.Is(err, office.ErrStale) {
+	if _, err := o.Claim(t.Context(), id, []uint32{2}); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("Claim() of the recipient that is still held = %v, want ErrStale", err)
 	}
 	if err := h.Operate(t.Context(), ActionRelease, id, "op", ""); err != nil {

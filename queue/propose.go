@@ -10,10 +10,10 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/group"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	queueleader "quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -39,7 +39,7 @@ func (ss *shards) Propose(ctx context.Context, shard uint16, g event.Group) batc
 	if o := ss.activeLeader(shard); o != nil {
 		return o.ProposeOne(ctx, g)
 	}
-	if sharesRPC(ctx, g) {
+	if canShareRPC(ctx, g) {
 		return ss.forward(ctx, shard, g)
 	}
 	return ss.proposeAll(ctx, shard, []event.Group{g})[0]
@@ -61,7 +61,7 @@ func (ss *shards) proposeAll(ctx context.Context, shard uint16, groups []event.G
 	level := ss.q.o.Level()
 	downgraded := slices.Clone(groups)
 	for i, g := range groups {
-		if office.CheckFormatVersion(level, g) == nil { // otherwise the leader reports the error
+		if queueleader.CheckFormatVersion(level, g) == nil { // otherwise the leader reports the error
 			downgraded[i] = event.Downgrade(level, g)
 		}
 	}

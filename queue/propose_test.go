@@ -29,7 +29,7 @@ func (d *remoteLeaderTransport) Call(_ context.Context, _, _ string, request []b
 
 // While the cluster is at format version 6, the leader may be an older member that rejects unknown fields.
 func TestForwardedProposalUsesClusterFormatVersion(t *testing.T) {
-	for _, level := range []int{6, event.Newest} {
+	for _, level := range []int{6, event.NewestVersion} {
 		transport := &remoteLeaderTransport{}
 		all := &shards{q: &Queue{o: Options{Level: func() int { return level }}}, node: transport}
 		removed := &event.Removed{By: "quorumta", Recalled: true}

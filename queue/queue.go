@@ -15,20 +15,19 @@ import (
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
 	"quorumta/cluster"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/encryption"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/queue/attempt"
 	"quorumta/queue/clock"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/notes"
-	"quorumta/queue/office"
+	"quorumta/queue/kv"
+	"quorumta/queue/leader"
 	"quorumta/queue/permits"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
-	"quorumta/queue/unsettled"
+	"quorumta/queue/unconfirmed"
 )
 
 // Options configures a Queue.
@@ -55,7 +54,7 @@ type Options struct {
 	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
 	Filter func(expr string) (query.Condition, error)
 	// Level returns the event format version that the cluster may use. It rises only when every member
-	// supports it and the upgrade is finished. nil means event.Newest.
+	// supports it and the upgrade is finished. nil means event.NewestVersion.
 	Level func() int
 	// Keys supplies the keys that encrypt content before it is replicated; nil turns encryption off.
 	Keys encryption.Keys
@@ -87,24 +86,24 @@ type Queue struct {
 	rotation atomic.Uint64 // rotates the first shard that chooseShard tries
 
 	members       *members
-	attempts      *attempt.Table
+	attempts      *leader.AttemptTable
 	digests       content.Digests
 	crypter       *content.Crypter
 	clock         *clock.Watch
 	meters        meters
 	shards        shards
-	leaderOptions *office.Options // shared by all active leaders on this node
+	leaderOptions *leader.Options // shared by all active leaders on this node
 	intake        *intake.Intake
 	queries       *query.Client
 	dispatcher    atomic.Pointer[Dispatcher]
 	overdue       overdueFinder
 
 	// These fields hold the cluster-wide services: the key-value store, the shared limits and deduplication.
-	notes   *notes.Store
+	notes   *kv.Store
 	permits *permits.Node
 	owners  ownerShards
 
-	unconfirmed *unsettled.List
+	unconfirmed *unconfirmed.List
 	stalled     stalledShards
 }
 
@@ -119,7 +118,7 @@ func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
 		node:     node,
 		o:        o,
 		self:     event.Process{Node: node.Name(), Boot: node.Boot()},
-		attempts: attempt.NewTable(),
+		attempts: leader.NewAttemptTable(),
 		crypter:  content.NewCrypter(),
 		stalled:  stalledShards{since: map[uint16]time.Time{}},
 	}
@@ -163,8 +162,8 @@ func (q *Queue) newIntake() *intake.Intake {
 }
 
 // newUnsettled creates the list of messages whose commit outcome is unknown.
-func (q *Queue) newUnsettled() *unsettled.List {
-	return unsettled.New(unsettled.Options{
+func (q *Queue) newUnsettled() *unconfirmed.List {
+	return unconfirmed.New(unconfirmed.Options{
 		File:    q.o.Unsettled,
 		Shards:  &q.shards,
 		Gone:    func(id mail.MessageID) bool { return q.checkShardExists(id) != nil },
@@ -201,10 +200,10 @@ func (o Options) withDefaults() Options {
 		o.UploadTimeout = time.Hour
 	}
 	if o.Level == nil {
-		o.Level = func() int { return event.Newest }
+		o.Level = func() int { return event.NewestVersion }
 	}
 	if o.Keys == nil {
-		o.Keys = encryption.Fixed{}
+		o.Keys = encryption.FixedKeys{}
 	}
 	if o.Now == nil {
 		o.Now = time.Now
@@ -228,10 +227,10 @@ func (o Options) withDefaults() Options {
 // versions, so a method's name and encoding may change only with the cluster's format version.
 func (q *Queue) registerHandlers() {
 	callPropose.Handle(q.node, q.shards.servePropose)
-	office.ContentRPC.Handle(q.node, q.serveContent)
-	attempt.RPC.Handle(q.node, q.serveAttempts)
-	unsettled.RPC.Handle(q.node, q.unconfirmed.Serve)
-	unsettled.AwaitedRPC.Handle(q.node, q.unconfirmed.ServeAwaited)
+	leader.ContentRPC.Handle(q.node, q.serveContent)
+	leader.AttemptsRPC.Handle(q.node, q.serveAttempts)
+	unconfirmed.RPC.Handle(q.node, q.unconfirmed.Serve)
+	unconfirmed.AwaitedRPC.Handle(q.node, q.unconfirmed.ServeAwaited)
 	callResume.Handle(q.node, q.serveResume)
 	callClock.Handle(q.node, q.serveClock)
 	callFindOriginal.Handle(q.node, q.owners.serveFirst)

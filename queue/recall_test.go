@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -19,7 +19,7 @@ import (
 func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 	for {
 		m.mu.Lock()
-		leaders := slices.Collect(func(yield func(*office.Leader) bool) {
+		leaders := slices.Collect(func(yield func(*leader.Leader) bool) {
 			for _, o := range m.leaders {
 				if !yield(o) {
 					return

@@ -5,11 +5,9 @@ import (
 	"fmt"
 
 	"quorumta/mail"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // Thaw releases a hold that the relay placed itself. Recipients held by a policy rule or rate limit stay held
@@ -34,7 +32,7 @@ func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []m
 	case err != nil:
 		return 0, err
 	case m == nil:
-		return 0, fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
+		return 0, fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 	}
 	held, err := HeldRecipients(m, to, false)
 	if err != nil {
@@ -49,12 +47,12 @@ func HeldRecipients(m *state.Message, to []mail.Address, withoutCopies bool) (he
 	for _, a := range to {
 		before := len(held)
 		for i := range m.Recipients {
-			if r := &m.Recipients[i]; r.Phase == roster.Held && (!r.Copy || !withoutCopies) && r.Address.Key() == a.Key() {
+			if r := &m.Recipients[i]; r.Phase == state.Held && (!r.Copy || !withoutCopies) && r.Address.Key() == a.Key() {
 				held = append(held, uint32(i))
 			}
 		}
 		if len(held) == before {
-			return nil, fmt.Errorf("%w: <%s> is not held by a policy rule or rate limit", edit.ErrRefused, a)
+			return nil, fmt.Errorf("%w: <%s> is not held by a policy rule or rate limit", ErrRefused, a)
 		}
 	}
 	return held, nil

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
@@ -20,7 +19,7 @@ func TestReplaceReportsWhetherDSNWasCommitted(t *testing.T) {
 		switch name {
 		case "unknown":
 			h.faults.set(func() {
-				h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+				h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 					results, err := next()
 					if has(e, event.KindRemoved) {
 						h.faults.set(func() { h.faults.propose = nil })

@@ -10,8 +10,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/internal/resend"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
@@ -51,7 +50,7 @@ func (q *Queue) RetainedUntil(history []state.Record) time.Time {
 		case *event.Delivered, *event.Failed, *event.Expired, *event.Bounced, *event.Expanded, *event.Edited:
 			ended = r.At
 		}
-		if notice, _ := event.NoticeOf(r.Event); notice.KeepFailed && ownClient {
+		if notice, _ := event.BounceLinkOf(r.Event); notice.KeepFailed && ownClient {
 			period = max(periods.Content, periods.Failed)
 		}
 	}
@@ -69,7 +68,7 @@ func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address
 	if err != nil {
 		return "", err
 	}
-	return q.queueCopy(ctx, original.Accepted, original.PlanAddresses(to), event.Requeued{By: by, Why: reason})
+	return q.queueCopy(ctx, original.Accepted, original.PlanAddresses(to), event.Resent{By: by, Why: reason})
 }
 
 // CheckResend returns the recipients that Resend would send to, or the error that it would return before it
@@ -83,7 +82,7 @@ func (q *Queue) CheckResend(ctx context.Context, id mail.MessageID, to []mail.Ad
 }
 
 // loadResendable returns a completed message whose content is retained.
-func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*resend.Original, error) {
+func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*query.ResendOriginal, error) {
 	open, history, err := q.Show(ctx, id)
 	if err != nil {
 		return nil, err
@@ -105,8 +104,8 @@ func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*resend.
 
 // queueCopy queues a copy of a message and returns its ID. The copy stays in the original's shard, so that one
 // group both creates it and adds record to the original's history. queueCopy completes record.
-func (q *Queue) queueCopy(ctx context.Context, original *event.Accepted, plan resend.Plan, record event.Requeued) (mail.MessageID, error) {
-	a := q.deriveCopy(original, plan, event.Resent{By: record.By, Why: record.Why})
+func (q *Queue) queueCopy(ctx context.Context, original *event.Accepted, plan query.ResendPlan, record event.Resent) (mail.MessageID, error) {
+	a := q.deriveCopy(original, plan, event.ResendOrigin{By: record.By, Why: record.Why})
 	err := q.eachPart(ctx, original, func(n uint32, part []byte) error {
 		if a.Parts == 0 {
 			a.Content = part
@@ -152,7 +151,7 @@ func (q *Queue) wasResent(ctx context.Context, id mail.MessageID, recipients []u
 }
 
 // deriveCopy returns the Accepted event of a copy, without content.
-func (q *Queue) deriveCopy(original *event.Accepted, plan resend.Plan, resent event.Resent) *event.Accepted {
+func (q *Queue) deriveCopy(original *event.Accepted, plan query.ResendPlan, resent event.ResendOrigin) *event.Accepted {
 	a := original.Derive(event.AsResend, event.Accepted{
 		ID: q.newMessageID(original.ID.Shard()), Submitter: q.nextSubmitter(), Resent: resent, Keep: q.retainsContent(),
 		Envelope: original.Envelope, Client: original.Client, HeaderID: original.HeaderID, Subject: original.Subject,
@@ -189,7 +188,7 @@ func (q *Queue) eachPart(ctx context.Context, a *event.Accepted, f func(n uint32
 		}
 	}
 	if hash.Sum() != a.Digest {
-		return fmt.Errorf("cannot resend %s: %w; try again on another node", a.ID, office.ErrDamaged)
+		return fmt.Errorf("cannot resend %s: %w; try again on another node", a.ID, leader.ErrDamaged)
 	}
 	return nil
 }

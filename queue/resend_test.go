@@ -7,12 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // hasContent reports whether the replica has content of a message.
@@ -56,7 +55,7 @@ func (h *testQueue) awaitSweep() {
 		before := deletions()
 		u, err := h.Begin(h.t.Context(), received)
 		if err == nil {
-			_, err = u.Write(make([]byte, event.MaxPart))
+			_, err = u.Write(make([]byte, event.MaxPartBytes))
 		}
 		if err != nil {
 			h.t.Fatal(err)
@@ -69,7 +68,7 @@ func (h *testQueue) awaitSweep() {
 // PROTOCOL 55.
 func TestRetainedContentExpires(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for name, level := range map[string]int{"in time": event.Newest, "at once before the upgrade is finished": event.RetainedContentVersion - 1} {
+	for name, level := range map[string]int{"in time": event.NewestVersion, "at once before the upgrade is finished": event.RetainedContentVersion - 1} {
 		t.Run(name, func(t *testing.T) {
 			keep := time.Second
 			if level < event.RetainedContentVersion {
@@ -113,9 +112,9 @@ func TestResend(t *testing.T) {
 		}
 		got := ""
 		for i, r := range m.Recipients {
-			got += fmt.Sprintf("%s %v %t;", r.Address, m.Handling(uint32(i)).Vars, r.Phase == roster.Held)
+			got += fmt.Sprintf("%s %v %t;", r.Address, m.Handling(uint32(i)).Vars, r.Phase == state.Held)
 		}
-		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.Resent{Of: id, By: "op", Why: "asked for"}) {
+		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.ResendOrigin{Of: id, By: "op", Why: "asked for"}) {
 			t.Errorf("resent recipients = %s, want %s; content %q; Resent %+v", got, want, text, m.Accepted.Resent)
 		}
 		if _, err := h.Resend(t.Context(), created, nil, "op", ""); !errors.Is(err, ErrNotResent) {

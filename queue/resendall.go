@@ -7,11 +7,10 @@ import (
 	"slices"
 
 	"quorumta/cluster/group"
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/internal/resend"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -21,11 +20,11 @@ const maxConcurrentResends = 16
 
 // Reasons for which ResendAll skips a message.
 const (
-	skippedResent     = "already resent"
-	skippedRedirected = "already resent to another address; to send it again, resend it on its own, by its ID and without --failed or --dead-letters"
-	skippedOptedOut   = "the recipient has unsubscribed or complained"
-	skippedHeld       = "on hold"
-	skippedReturned   = "bounced by an operator; resend it on its own, by its ID and without --failed or --dead-letters"
+	skippedResent            = "already resent"
+	skippedRedirected        = "already resent to another address; to send it again, resend it on its own, by its ID and without --failed or --dead-letters"
+	skippedOptedOut          = "the recipient has unsubscribed or complained"
+	skippedHeld              = "on hold"
+	skippedBouncedByOperator = "bounced by an operator; resend it on its own, by its ID and without --failed or --dead-letters"
 )
 
 // BulkResend is an operator's request to resend the selected recipients of retained messages.
@@ -79,7 +78,7 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, re
 		for messages := range slices.Chunk(page, maxConcurrentResends) {
 			effects := make([]ResendEffect, len(messages))
 			errs := make([]error, len(messages))
-			var copying panics.Group
+			var copying goroutine.Group
 			for i := range messages {
 				copying.Go(func() { effects[i], errs[i] = q.resendSelected(ctx, r, optOuts, messages[i]) })
 			}
@@ -88,7 +87,7 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, re
 			for i, err := range errs {
 				report(effects[i])
 				switch {
-				case errors.Is(err, ErrNotResent), errors.Is(err, office.ErrDamaged):
+				case errors.Is(err, ErrNotResent), errors.Is(err, leader.ErrDamaged):
 					unreadable = err
 				case err != nil && !errors.Is(failed, group.ErrUnknownOutcome):
 					failed = err
@@ -128,7 +127,7 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 		case m.Held:
 			reason = skippedHeld
 		case to.ReturnedByOperator(): // it may have been in quarantine, or stopped on purpose
-			reason = skippedReturned
+			reason = skippedBouncedByOperator
 		case slices.ContainsFunc(original.WithAliases(n), optedOut):
 			reason = skippedOptedOut
 			e.OptedOut = append(e.OptedOut, to.Address)
@@ -152,7 +151,7 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 		err = q.checkContent(ctx, original.Accepted)
 	} else {
 		plan := original.PlanRecipients(e.Original.Recipients)
-		e.Copy, err = q.queueCopy(ctx, original.Accepted, plan, event.Requeued{Once: true, By: r.By, Why: r.Reason})
+		e.Copy, err = q.queueCopy(ctx, original.Accepted, plan, event.Resent{Once: true, By: r.By, Why: r.Reason})
 	}
 	switch {
 	case errors.Is(err, errAlreadyResent):
@@ -168,9 +167,9 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 
 // wasRedirected reports whether a message has been resent to an address that is not among its recipients. The history
 // does not say which recipient that address replaces, so it may be any of them.
-func (q *Queue) wasRedirected(ctx context.Context, original *resend.Original, history []state.Record) (bool, error) {
+func (q *Queue) wasRedirected(ctx context.Context, original *query.ResendOriginal, history []state.Record) (bool, error) {
 	for _, record := range history {
-		e, ok := record.Event.(*event.Requeued)
+		e, ok := record.Event.(*event.Resent)
 		if !ok || e.Once { // a bulk resend adds no address
 			continue
 		}

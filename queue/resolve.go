@@ -8,13 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
-	"quorumta/queue/attempt"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // untrustedClockDelay is the retry delay for a recipient that has expired according to an untrusted clock.
@@ -27,7 +25,7 @@ type Outcome struct {
 	// Warned events, or a single Expanded. A Returned or Doubted without a due time is due immediately.
 	Events []event.Event
 	// Report is the DSN that the events cause, or nil. The queue sets its ID, Submitter, Size, Digest and
-	// Cause. Content is limited to event.MaxPart bytes.
+	// Cause. Content is limited to event.MaxPartBytes bytes.
 	Report *event.Accepted
 }
 
@@ -54,7 +52,7 @@ func (q *Queue) Replace(ctx context.Context, outcome Outcome) (bool, error) {
 		return false, err
 	}
 	_, _, err = q.Show(ctx, g.Events[len(g.Events)-1].(*event.Accepted).ID)
-	if errors.Is(err, office.ErrNotFound) {
+	if errors.Is(err, leader.ErrNotFound) {
 		return false, nil
 	}
 	return err == nil, err
@@ -80,7 +78,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 			return fmt.Errorf("cannot record the delivery outcome of %s: it is inconsistent with the message's state in the queue", g.ID)
 		case v.Definite():
 			q.endAttempts(g)
-			if v.Result == state.Unknown || v.Result == state.Stale {
+			if v.Result == state.UnknownMessage || v.Result == state.Stale {
 				q.recordInterruption(ctx, g)
 			}
 			return nil
@@ -89,7 +87,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 			q.endAttempts(g)
 			return nil
 		}
-		if !ctxtime.Sleep(ctx, wait) {
+		if !timeutil.Sleep(ctx, wait) {
 			q.markAttemptsLost(g)
 			return fmt.Errorf("cannot record the delivery outcome of %s: %w (last error: %v)", g.ID, ctx.Err(), v.Error())
 		}
@@ -102,7 +100,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 func (q *Queue) recordInterruption(ctx context.Context, g event.Group) {
 	late := &event.Returned{Why: "the attempt ended without a delivery", Late: true}
 	for _, ev := range g.Events {
-		if number, recipients := attemptOfEvent(ev); number > 0 && ev.Kind() != event.KindDelivered && ev.Kind() != event.KindDoubted {
+		if number, recipients := attemptOfEvent(ev); number > 0 && ev.Kind() != event.KindDelivered && ev.Kind() != event.KindInDoubt {
 			late.Number = number
 			late.Recipients = append(late.Recipients, recipients...)
 		}
@@ -123,7 +121,7 @@ func mayBeInterrupted(r state.Reader, id mail.MessageID, late *event.Returned) b
 	return slices.ContainsFunc(late.Recipients, func(n uint32) bool {
 		p, queued := state.LoadProgress(r, id, n)
 		lagging := p.InFlightIn() == late.Number // this replica has yet to learn what ended the attempt
-		return !queued || lagging || p.Phase == roster.Removed || p.Phase == roster.Bounced
+		return !queued || lagging || p.Phase == state.Removed || p.Phase == state.Bounced
 	})
 }
 
@@ -134,7 +132,7 @@ func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 	}
 	g := event.Group{ID: outcome.ID}
 	for _, ev := range outcome.Events {
-		if d, ok := ev.(*event.Doubted); ok && q.o.HoldDoubts && !d.Hold {
+		if d, ok := ev.(*event.InDoubt); ok && q.o.HoldDoubts && !d.Hold {
 			held := *d
 			held.Hold = true
 			ev = &held
@@ -147,9 +145,9 @@ func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 		g.Events = append(g.Events, ev)
 	}
 	if outcome.Report != nil {
-		if len(outcome.Report.Content) > event.MaxPart {
+		if len(outcome.Report.Content) > event.MaxPartBytes {
 			return g, fmt.Errorf("cannot record the delivery outcome of %s: its DSN is too large (%d bytes); the limit is %d",
-				outcome.ID, len(outcome.Report.Content), event.MaxPart)
+				outcome.ID, len(outcome.Report.Content), event.MaxPartBytes)
 		}
 		g.Events = append(g.Events, q.completeDSN(outcome))
 	}
@@ -211,7 +209,7 @@ func (q *Queue) endAttempts(g event.Group) {
 	for _, ev := range g.Events {
 		number, recipients := attemptOfEvent(ev)
 		if number > 0 {
-			q.attempts.End(attempt.Key{ID: g.ID, Number: number}, recipients)
+			q.attempts.End(leader.AttemptKey{ID: g.ID, Number: number}, recipients)
 		}
 		q.meters.count(ev)
 	}
@@ -222,7 +220,7 @@ func (q *Queue) endAttempts(g event.Group) {
 func (q *Queue) markAttemptsLost(g event.Group) {
 	for _, ev := range g.Events {
 		if number, _ := attemptOfEvent(ev); number > 0 {
-			q.attempts.MarkLost(attempt.Key{ID: g.ID, Number: number})
+			q.attempts.MarkLost(leader.AttemptKey{ID: g.ID, Number: number})
 		}
 	}
 }
@@ -241,7 +239,7 @@ func attemptOfEvent(ev event.Event) (uint32, []uint32) {
 		return ev.Attempt.Number, ev.Recipients
 	case *event.Returned:
 		return ev.Number, ev.Recipients
-	case *event.Doubted:
+	case *event.InDoubt:
 		return ev.Number, ev.Recipients
 	}
 	return 0, nil

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -36,7 +36,7 @@ func (q *Queue) Resume(ctx context.Context, by string) error {
 	for _, shard := range shards {
 		go func() {
 			_, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.resumeShard(ctx, resumeRequest{shard, by}) })
-			failed <- markUnknown(err, unknown)
+			failed <- markOutcomeUnknown(err, unknown)
 		}()
 	}
 	var err error
@@ -86,5 +86,5 @@ func (q *Queue) serveResume(ctx context.Context, r resumeRequest) (resumeRespons
 
 // checkFormatVersion returns ErrTooNew if the cluster's format version does not allow the group's events.
 func (q *Queue) checkFormatVersion(g event.Group) error {
-	return office.CheckFormatVersion(q.o.Level(), g)
+	return leader.CheckFormatVersion(q.o.Level(), g)
 }

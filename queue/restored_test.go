@@ -9,14 +9,14 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/notes"
-	"quorumta/queue/office"
+	"quorumta/queue/kv"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
 // restored returns a queue with count messages that are suspended as if restored from a backup.
-func restored(t *testing.T, o Options, count int) (*testQueue, *office.Leader, []mail.MessageID) {
+func restored(t *testing.T, o Options, count int) (*testQueue, *leader.Leader, []mail.MessageID) {
 	h := open(t, 1, o)
 	leader := h.awaitLeader()
 	var ids []mail.MessageID
@@ -36,7 +36,7 @@ func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {
 	if rows := waitDue(t, o, 1); len(rows) != 1 || rows[0].ID != now {
 		t.Errorf("Due() = %v, want only the new message", rows)
 	}
-	if _, err := o.Claim(t.Context(), ids[0], []uint32{0}); !errors.Is(err, office.ErrStale) {
+	if _, err := o.Claim(t.Context(), ids[0], []uint32{0}); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("Claim() of a restored message = %v, want ErrStale", err)
 	}
 	n, err := h.Count(t.Context())
@@ -77,21 +77,21 @@ func TestEventsAboveFormatVersionAreNotProposed(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 1 }})
 	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Operate(t.Context(), ActionResume, id, "op", ""); !errors.Is(err, office.ErrTooNew) {
+	if err := h.Operate(t.Context(), ActionResume, id, "op", ""); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Operate() = %v, want ErrTooNew", err)
 	}
-	if _, err := h.OperateAll(t.Context(), ActionResume, query.Selection{}, "op", ""); !errors.Is(err, office.ErrTooNew) {
+	if _, err := h.OperateAll(t.Context(), ActionResume, query.Selection{}, "op", ""); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("OperateAll() = %v, want ErrTooNew", err)
 	}
-	if err := h.Resume(t.Context(), "op"); !errors.Is(err, office.ErrTooNew) {
+	if err := h.Resume(t.Context(), "op"); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Resume() = %v, want ErrTooNew", err)
 	}
 	expanded := Outcome{ID: id, Events: []event.Event{&event.Expanded{Into: make([]event.Child, 1), Count: 1}}}
-	if err := h.Resolve(t.Context(), expanded); !errors.Is(err, office.ErrTooNew) {
+	if err := h.Resolve(t.Context(), expanded); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Resolve() = %v, want ErrTooNew", err)
 	}
 	v := o.Propose(t.Context(), []event.Group{{ID: id, Events: []event.Event{&event.Resumed{}}}})[0]
-	if !v.NotProposed() || !errors.Is(v.Err, office.ErrTooNew) {
+	if !v.NotProposed() || !errors.Is(v.Err, leader.ErrTooNew) {
 		t.Errorf("Propose() = %+v, want not proposed with ErrTooNew", v)
 	}
 	h.faults.set(func() {
@@ -121,18 +121,18 @@ func TestSharedEntriesRequireFinalizedUpgrade(t *testing.T) {
 	level.Store(2)
 	h := open(t, 1, Options{Level: func() int { return int(level.Load()) }})
 	h.awaitLeader()
-	if err := h.Note(t.Context(), "key", "value", time.Time{}); !errors.Is(err, office.ErrTooNew) {
+	if err := h.Note(t.Context(), "key", "value", time.Time{}); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Note() = %v, want ErrTooNew", err)
 	}
 	if n, ok := h.LookupNote("key"); !ok || n.Value != "value" {
 		t.Errorf("LookupNote() = %+v, %v, want the local value", n, ok)
 	}
-	for _, key := range []string{"", strings.Repeat("k", event.MaxNoteKey+1)} {
-		if err := h.Note(t.Context(), key, "", time.Time{}); !errors.Is(err, notes.ErrTooLong) {
+	for _, key := range []string{"", strings.Repeat("k", event.MaxEntryKeyBytes+1)} {
+		if err := h.Note(t.Context(), key, "", time.Time{}); !errors.Is(err, kv.ErrTooLong) {
 			t.Errorf("Note() with an invalid key = %v, want ErrTooLong", err)
 		}
 	}
-	level.Store(event.Newest)
+	level.Store(event.NewestVersion)
 	if err := h.Note(t.Context(), "key", "other", time.Time{}); err != nil {
 		t.Error(err)
 	}

@@ -17,8 +17,8 @@ type Retention struct {
 	Provisional bool
 }
 
-// indefinitely is a period that nothing has outlasted. It does not reach back beyond the Unix epoch.
-const indefinitely = 25 * 365 * 24 * time.Hour
+// indefiniteRetention is a period that nothing has outlasted. It does not reach back beyond the Unix epoch.
+const indefiniteRetention = 25 * 365 * 24 * time.Hour
 
 // retention returns the current periods.
 func (q *Queue) retention() Retention {
@@ -35,7 +35,7 @@ func (q *Queue) expiry() Retention {
 	if r := q.retention(); !r.Provisional {
 		return r
 	}
-	return Retention{History: indefinitely, Content: indefinitely, Undelivered: indefinitely, Failed: indefinitely}
+	return Retention{History: indefiniteRetention, Content: indefiniteRetention, Undelivered: indefiniteRetention, Failed: indefiniteRetention}
 }
 
 // HistoryPeriod returns how long the history of a completed message is currently retained.

@@ -5,17 +5,17 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/peers"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/encryption"
+	"quorumta/cluster/group"
+	"quorumta/cluster/health"
+	"quorumta/internal/encryption"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
 )
 
-// SecretNotePrefix starts the keys of the shared entries that hold secrets, which are those of webhooks. Write
+// SecretEntryPrefix starts the keys of the shared entries that hold secrets, which are those of webhooks. Write
 // them with NoteSecret, and read them with RevealNote.
-const SecretNotePrefix = "webhook/"
+const SecretEntryPrefix = "webhook/"
 
 // reencryptInterval is how often a leader looks for secret entries that do not have the active key.
 const reencryptInterval = 2 * time.Second
@@ -28,35 +28,35 @@ func (q *Queue) NoteSecret(ctx context.Context, key, value string) error {
 		return err
 	}
 	if active != nil {
-		value = sealNote(active, key, value)
+		value = encryptEntry(active, key, value)
 	}
 	return q.Note(ctx, key, value, time.Time{})
 }
 
-// sealNote returns the encrypted value of the entry with the given key.
-func sealNote(with *encryption.Key, key, value string) string {
+// encryptEntry returns the encrypted value of the entry with the given key.
+func encryptEntry(with *encryption.Key, key, value string) string {
 	return string(with.Seal("note "+key, []byte(value)))
 }
 
 // RevealNote returns the value that NoteSecret has stored in an entry. It fails with encryption.ErrNoKey or
 // encryption.ErrCorrupt.
-func (q *Queue) RevealNote(n state.Note) (string, error) {
-	if keyOfNote(n) == 0 {
+func (q *Queue) RevealNote(n state.Entry) (string, error) {
+	if entryKeyID(n) == 0 {
 		return n.Value, nil
 	}
 	value, err := q.o.Keys.Ring().Open("note "+n.Key, []byte(n.Value))
 	return string(value), err
 }
 
-// keyOfNote returns the key with which an entry is encrypted, or 0.
-func keyOfNote(n state.Note) encryption.KeyID {
-	id, _ := encryption.SealedWith([]byte(n.Value))
+// entryKeyID returns the key with which an entry is encrypted, or 0.
+func entryKeyID(n state.Entry) encryption.KeyID {
+	id, _ := encryption.SealingKeyID([]byte(n.Value))
 	return id
 }
 
 // reencryptSecrets moves the secret entries of the shards that this node leads to the active key, until ctx ends.
 func (q *Queue) reencryptSecrets(ctx context.Context) {
-	for ctxtime.Sleep(ctx, reencryptInterval) {
+	for timeutil.Sleep(ctx, reencryptInterval) {
 		active, _ := q.o.Keys.Active() // without a key, this node hands over its shards
 		if active == nil {
 			continue
@@ -71,10 +71,10 @@ func (q *Queue) reencryptSecrets(ctx context.Context) {
 
 // reencryptShard tries once to move each secret entry of a shard to the active key.
 func (q *Queue) reencryptShard(ctx context.Context, shard uint16, active *encryption.Key) {
-	var outdated []state.Note
+	var outdated []state.Entry
 	_ = q.shards.View(shard, func(r state.Reader) { // it fails only without a replica
-		state.EachNote(r, SecretNotePrefix, func(n state.Note) bool {
-			if keyOfNote(n) != active.ID() {
+		state.EachEntry(r, SecretEntryPrefix, func(n state.Entry) bool {
+			if entryKeyID(n) != active.ID() {
 				outdated = append(outdated, n)
 			}
 			return true
@@ -82,30 +82,30 @@ func (q *Queue) reencryptShard(ctx context.Context, shard uint16, active *encryp
 	})
 	for _, n := range outdated {
 		if value, err := q.RevealNote(n); err == nil {
-			q.notes.Rewrite(ctx, shard, n, sealNote(active, n.Key, value))
+			q.notes.Rewrite(ctx, shard, n, encryptEntry(active, n.Key, value))
 		}
 	}
 }
 
 // CountKeys counts the shard's messages with content and its secret entries by key.
 // It implements cluster.Machine.
-func (s *shard) CountKeys(view fold.View) peers.KeyCounts {
-	counts := peers.KeyCounts{Messages: map[encryption.KeyID]uint64{}, Secrets: map[encryption.KeyID]uint64{}}
+func (s *shard) CountKeys(view group.View) health.KeyCounts {
+	counts := health.KeyCounts{Messages: map[encryption.KeyID]uint64{}, Secrets: map[encryption.KeyID]uint64{}}
 	for _, use := range state.KeysInUse(view) {
 		counts.Messages[use.Key] = use.Queued + use.Retained + use.Uploads
 	}
 	if unencrypted := s.unencrypted.get(view); unencrypted > 0 {
 		counts.Messages[0] = unencrypted
 	}
-	state.EachNote(view, SecretNotePrefix, func(n state.Note) bool {
-		counts.Secrets[keyOfNote(n)]++
+	state.EachEntry(view, SecretEntryPrefix, func(n state.Entry) bool {
+		counts.Secrets[entryKeyID(n)]++
 		return true
 	})
 	return counts
 }
 
 // SecretPrefix implements cluster.Machine.
-func (s *shard) SecretPrefix() []byte { return append([]byte{keys.Note}, SecretNotePrefix...) }
+func (s *shard) SecretPrefix() []byte { return append([]byte{keys.Note}, SecretEntryPrefix...) }
 
 // rowsPerCount is how many rows a call of CountKeys may scan on average.
 const rowsPerCount = 10_000

@@ -5,21 +5,21 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/system/encryption"
-	"quorumta/queue/office"
+	"quorumta/internal/encryption"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
 // An application changes or deletes its webhook after the leader has read it for a key rotation.
 func TestRotationDoesNotUndoAChangeToASecret(t *testing.T) {
-	const name = SecretNotePrefix + "shop/events"
+	const name = SecretEntryPrefix + "shop/events"
 	for _, want := range []string{"original", "changed", ""} {
-		withKeys(t, func(t *testing.T, h *testQueue, _ *office.Leader, keys *changingKeys) {
+		withKeys(t, func(t *testing.T, h *testQueue, _ *leader.Leader, keys *changingKeys) {
 			if err := h.NoteSecret(t.Context(), name, "original"); err != nil {
 				t.Fatal(err)
 			}
-			var read state.Note
-			_ = h.shards.View(1, func(r state.Reader) { read, _ = state.NoteOf(r, name) })
+			var read state.Entry
+			_ = h.shards.View(1, func(r state.Reader) { read, _ = state.LoadEntry(r, name) })
 			var err error
 			switch want {
 			case "changed":
@@ -32,12 +32,12 @@ func TestRotationDoesNotUndoAChangeToASecret(t *testing.T) {
 			}
 			time.Sleep(time.Second) // virtual time
 			before, _ := h.LookupNote(name)
-			active := keys.use(encryption.Generate())
-			h.notes.Rewrite(t.Context(), 1, read, sealNote(keys.Ring().Newest(), name, read.Value))
+			active := keys.use(encryption.GenerateKey())
+			h.notes.Rewrite(t.Context(), 1, read, encryptEntry(keys.Ring().Newest(), name, read.Value))
 			time.Sleep(3 * reencryptInterval)
 			after, exists := h.LookupNote(name)
-			if got, err := h.RevealNote(after); err != nil || got != want || (exists && keyOfNote(after) != active) {
-				t.Errorf("the secret is %q under key %s (%v), want %q under %s", got, keyOfNote(after), err, want, active)
+			if got, err := h.RevealNote(after); err != nil || got != want || (exists && entryKeyID(after) != active) {
+				t.Errorf("the secret is %q under key %s (%v), want %q under %s", got, entryKeyID(after), err, want, active)
 			}
 			if !after.At.Equal(before.At) {
 				t.Errorf("the rotation moved the entry's time from %v to %v, which would supersede a waiting write", before.At, after.At)
@@ -56,7 +56,7 @@ func TestDeadLettersAreCountedByKey(t *testing.T) {
 				h.must(h.Operate(t.Context(), ActionRemove, h.bounce(h.accept(10, "a@b.example"), 0), "op", ""))
 			}
 			addDeadLetter()
-			key := keys.use(encryption.Generate())
+			key := keys.use(encryption.GenerateKey())
 			addDeadLetter()
 			time.Sleep(time.Minute) // virtual time
 			h.must(h.View(1, func(r state.Reader) {

@@ -7,7 +7,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/queue/batch"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/search/index"
 )
 
@@ -19,7 +19,7 @@ type shards struct {
 
 	mu      sync.Mutex
 	byID    map[uint16]*shard
-	leaders map[uint16]*office.Leader
+	leaders map[uint16]*leader.Leader
 	changed chan struct{} // closed when this node becomes the active leader of a shard
 	closed  bool
 	// forwarders batch new mail for shards that other nodes lead.
@@ -38,12 +38,12 @@ func (ss *shards) open(q *Queue, node clusterTransport) {
 	ss.q = q
 	ss.node = node
 	ss.byID = map[uint16]*shard{}
-	ss.leaders = map[uint16]*office.Leader{}
+	ss.leaders = map[uint16]*leader.Leader{}
 	ss.forwarders = map[uint16]*batch.Writer{}
 	ss.changed = make(chan struct{})
 	ss.ctx, ss.cancel = context.WithCancel(context.Background())
 	if q.o.IndexDir != "" {
-		ss.index = index.New(index.Options{Dir: q.o.IndexDir, FS: cluster.Disk(q.o.Log), View: ss.View, Timeline: ss.timeline, Log: q.o.Log})
+		ss.index = index.New(index.Options{Dir: q.o.IndexDir, FS: cluster.NewDiskFS(q.o.Log), View: ss.View, Timeline: ss.timeline, Log: q.o.Log})
 	}
 }
 
@@ -52,7 +52,7 @@ func (ss *shards) close() {
 	ss.mu.Lock()
 	ss.closed = true
 	left := ss.leaders
-	ss.leaders = map[uint16]*office.Leader{}
+	ss.leaders = map[uint16]*leader.Leader{}
 	ss.mu.Unlock()
 	ss.cancel()
 	for _, o := range left {
@@ -116,7 +116,7 @@ func (ss *shards) drop(s *shard) {
 }
 
 // activeLeader returns the shard's active leader if it is this node, and otherwise nil.
-func (ss *shards) activeLeader(id uint16) *office.Leader {
+func (ss *shards) activeLeader(id uint16) *leader.Leader {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	return ss.leaders[id]
@@ -124,14 +124,14 @@ func (ss *shards) activeLeader(id uint16) *office.Leader {
 
 // activeLeaders returns this node's active leaders in shard order, and a channel that is closed when another
 // is added.
-func (ss *shards) activeLeaders() ([]*office.Leader, <-chan struct{}) {
+func (ss *shards) activeLeaders() ([]*leader.Leader, <-chan struct{}) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	held := make([]*office.Leader, 0, len(ss.leaders))
+	held := make([]*leader.Leader, 0, len(ss.leaders))
 	for _, o := range ss.leaders {
 		held = append(held, o)
 	}
-	slices.SortFunc(held, func(a, b *office.Leader) int { return int(a.Shard()) - int(b.Shard()) })
+	slices.SortFunc(held, func(a, b *leader.Leader) int { return int(a.Shard()) - int(b.Shard()) })
 	return held, ss.changed
 }
 
@@ -142,7 +142,7 @@ func (ss *shards) startLeading(s *shard, term uint64) {
 	if ss.closed {
 		return
 	}
-	ss.leaders[s.id] = office.New(ss.q.leaderOptions, s.id, term)
+	ss.leaders[s.id] = leader.New(ss.q.leaderOptions, s.id, term)
 	close(ss.changed)
 	ss.changed = make(chan struct{})
 }
@@ -161,8 +161,8 @@ func (ss *shards) stopLeading(id uint16) {
 // RunLeaders calls f in a new goroutine each time this node becomes a shard's active leader, as soon as the
 // shard's mail may be delivered. The context of f ends with the leadership, and f must then return promptly.
 // RunLeaders returns when ctx has ended and every f has returned.
-func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *office.Leader)) error {
-	return q.shards.runForEachLeader(ctx, func(ctx context.Context, o *office.Leader) {
+func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *leader.Leader)) error {
+	return q.shards.runForEachLeader(ctx, func(ctx context.Context, o *leader.Leader) {
 		q.unconfirmed.CollectUnconfirmed(ctx, o.Shard())
 		var guard sync.WaitGroup
 		guard.Go(func() { q.unconfirmed.Guard(ctx, o.Shard()) })
@@ -174,10 +174,10 @@ func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *office.
 }
 
 // runForEachLeader is RunLeaders without first collecting the messages that must be withheld from delivery.
-func (ss *shards) runForEachLeader(ctx context.Context, f func(context.Context, *office.Leader)) error {
+func (ss *shards) runForEachLeader(ctx context.Context, f func(context.Context, *leader.Leader)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	seen := map[*office.Leader]bool{}
+	seen := map[*leader.Leader]bool{}
 	for {
 		held, changed := ss.activeLeaders()
 		for o := range seen {

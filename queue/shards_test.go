@@ -12,7 +12,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -165,10 +165,10 @@ func TestResumingThroughAnyNode(t *testing.T) {
 			t.Errorf("Count() = %+v, %v, want all messages resumed and due", n, err)
 		}
 		foreign := mail.NewMessageID(time.Now(), 9, [5]byte{})
-		if err := m.queue.Operate(t.Context(), queue.ActionHold, foreign, "op", ""); !errors.Is(err, office.ErrNotFound) {
+		if err := m.queue.Operate(t.Context(), queue.ActionHold, foreign, "op", ""); !errors.Is(err, leader.ErrNotFound) {
 			t.Errorf("Operate() for a nonexistent shard = %v, want ErrNotFound", err)
 		}
-		if _, _, err := m.queue.Show(t.Context(), foreign); !errors.Is(err, office.ErrNotFound) {
+		if _, _, err := m.queue.Show(t.Context(), foreign); !errors.Is(err, leader.ErrNotFound) {
 			t.Errorf("Show() for a nonexistent shard = %v, want ErrNotFound", err)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/group"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 )
@@ -56,7 +56,7 @@ func (q *Queue) CanCommit(shard uint16) bool {
 func (q *Queue) StaysStalled(ctx context.Context, shard uint16) bool {
 	for q.detectStall(shard) {
 		age, _ := q.stalled.age(shard)
-		if age >= stallTimeout || !ctxtime.Sleep(ctx, stallPollInterval) {
+		if age >= stallTimeout || !timeutil.Sleep(ctx, stallPollInterval) {
 			return true
 		}
 	}
@@ -90,7 +90,7 @@ func (q *Queue) markStalled(shard uint16) {
 	}
 	s.since[shard] = time.Now()
 	q.shards.spawnContext(func(ctx context.Context) {
-		for !q.hasRecovered(ctx, shard) && ctxtime.Sleep(ctx, stallPollInterval) {
+		for !q.hasRecovered(ctx, shard) && timeutil.Sleep(ctx, stallPollInterval) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

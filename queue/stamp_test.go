@@ -5,10 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // PROTOCOL 20: timestamps never decrease, so one from a clock that jumped ahead would delay all later mail on
@@ -45,12 +44,12 @@ func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer u.Abort()
-	if _, err := u.Write(make([]byte, 2*event.MaxPart)); err != nil {
+	if _, err := u.Write(make([]byte, 2*event.MaxPartBytes)); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "a part is recorded", func() bool {
 		var n state.Counts
-		_ = h.shards.View(1, func(r state.Reader) { n = state.Count(r) })
+		_ = h.shards.View(1, func(r state.Reader) { n = state.ReadCounts(r) })
 		return n.Uploads == 1
 	})
 	id := h.submit([]byte("x\r\n"), "a@b.example")
@@ -70,7 +69,7 @@ func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if r := phase(t, o, id, 0); r.Phase != roster.Pending || r.Warned != 0 {
+	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.Warned != 0 {
 		t.Errorf("recipient = %+v, want pending and not warned", r)
 	}
 	// By this clock the upload and the history have expired. The sweep runs every second.

@@ -12,12 +12,11 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/group"
-	"quorumta/cluster/group/fold"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -51,7 +50,7 @@ func TestAnUnknownOutcomeThatCommittedIsASuccess(t *testing.T) {
 	h.awaitLeader()
 	var lost atomic.Int32
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			results, err := next()
 			if has(e, event.KindAccepted) && lost.Add(1) <= 2 {
 				return nil, group.ErrUnknownOutcome
@@ -77,7 +76,7 @@ func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
 	h.awaitLeader()
 	var late []byte
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			if has(e, event.KindAccepted) {
 				late = event.Encode(e)
 				return nil, group.ErrUnknownOutcome
@@ -107,7 +106,7 @@ func TestAnAbandonedMessageThatWasAcceptedIsASuccess(t *testing.T) {
 	h.awaitLeader()
 	var abandoning atomic.Bool
 	h.faults.set(func() {
-		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			results, err := next()
 			if has(e, event.KindAbandoned) {
 				abandoning.Store(true)
@@ -129,7 +128,7 @@ func TestPersistentUnknownOutcomeReturnsErrUnsettled(t *testing.T) {
 	h := open(t, 1, Options{SubmitWait: 100 * time.Millisecond})
 	h.awaitLeader()
 	h.faults.set(func() {
-		h.faults.propose = func(uint16, event.Entry, func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(uint16, event.Entry, func() ([]group.Result, error)) ([]group.Result, error) {
 			return nil, group.ErrUnknownOutcome
 		}
 	})
@@ -147,7 +146,7 @@ func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 		var lost atomic.Bool
 		lost.Store(true)
 		h.faults.set(func() {
-			h.faults.propose = func(_ uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+			h.faults.propose = func(_ uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 				if lost.Load() && committed && has(e, event.KindAccepted) {
 					if _, err := next(); err != nil {
 						t.Error(err)
@@ -181,7 +180,7 @@ func TestSubmissionAvoidsLeaderlessShard(t *testing.T) {
 	h.awaitLeader()
 	h.awaitLeader()
 	h.faults.set(func() {
-		h.faults.propose = func(shard uint16, _ event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(shard uint16, _ event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			if shard == 1 {
 				return nil, group.ErrNotLeader
 			}
@@ -202,14 +201,14 @@ func TestSubmissionAvoidsLeaderlessShard(t *testing.T) {
 // A large message switches shards during the upload and arrives intact.
 func TestLargeMessageSwitchesShardMidUpload(t *testing.T) {
 	h := open(t, 2, Options{})
-	leaders := map[uint16]*office.Leader{}
+	leaders := map[uint16]*leader.Leader{}
 	for range 2 {
 		o := h.awaitLeader()
 		leaders[o.Shard()] = o
 	}
 	var parts atomic.Int32
 	h.faults.set(func() {
-		h.faults.propose = func(shard uint16, e event.Entry, next func() ([]fold.Result, error)) ([]fold.Result, error) {
+		h.faults.propose = func(shard uint16, e event.Entry, next func() ([]group.Result, error)) ([]group.Result, error) {
 			if has(e, event.KindBodyPart) && parts.Add(1) > 2 && shard == 1 {
 				return nil, group.ErrUnknownOutcome
 			}
@@ -244,7 +243,7 @@ func TestLargeMessageSwitchesShardMidUpload(t *testing.T) {
 	late := time.After(time.Minute)
 	for {
 		var n state.Counts
-		_ = h.shards.View(1, func(r state.Reader) { n = state.Count(r) })
+		_ = h.shards.View(1, func(r state.Reader) { n = state.ReadCounts(r) })
 		if n.Uploads == 0 {
 			break
 		}
@@ -305,7 +304,7 @@ func TestSubmissionWithoutLeaderFailsWithinTwoSeconds(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.faults.set(func() {
-			h.faults.propose = func(uint16, event.Entry, func() ([]fold.Result, error)) ([]fold.Result, error) {
+			h.faults.propose = func(uint16, event.Entry, func() ([]group.Result, error)) ([]group.Result, error) {
 				return nil, group.ErrNotLeader
 			}
 		})

@@ -8,8 +8,8 @@ import (
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/leader"
+	"quorumta/queue/state"
 )
 
 // Per-recipient policy actions and holds survive a failover.
@@ -39,10 +39,10 @@ func TestRecipientActionsSurviveFailover(t *testing.T) {
 		w.kill(dead.name)
 		o, successor := w.awaitLeader(1, dead.name)
 		m, ok := o.Message(id)
-		if !ok || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != roster.Held {
+		if !ok || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held {
 			t.Fatalf("Message() after failover = %+v, want folder=junk for recipient 0 and recipient 1 held", m)
 		}
-		if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, office.ErrStale) {
+		if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, leader.ErrStale) {
 			t.Errorf("Claim() of a held recipient = %v, want ErrStale", err)
 		}
 		if err := successor.queue.Operate(t.Context(), queue.ActionRelease, id, "op", ""); err != nil {

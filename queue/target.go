@@ -7,7 +7,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -39,7 +39,7 @@ func (q *Queue) TargetOf(ctx context.Context, id mail.MessageID, s query.Selecti
 	}
 	t := selector.Select(m, history, q.clock.Now())
 	if t.Message == nil {
-		return t, fmt.Errorf("%w in the queue: %s", office.ErrNotFound, id)
+		return t, fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 	}
 	return t, nil
 }

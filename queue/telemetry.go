@@ -10,7 +10,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -19,7 +19,7 @@ type meters struct {
 	resolved, poisonDeferred metric.Int64Counter
 	// outcomes holds the attribute set for each kind of event.
 	outcomes    map[event.Kind]metric.MeasurementOption
-	leaderships office.Counters
+	leaderships leader.Counters
 	clock       metric.Float64Gauge
 	gauges      metric.Registration
 }
@@ -40,7 +40,7 @@ func newMeters(q *Queue) meters {
 		resolved:       counter("resolved", "Delivery outcomes recorded, such as delivered, deferred, failed or returned; by event"),
 		poisonDeferred: counter("poison_deferred", "Submissions that were deferred because applying them would stop a shard"),
 		outcomes:       outcomeOptions(),
-		leaderships: office.Counters{
+		leaderships: leader.Counters{
 			Claims:  counter("claims", "Delivery attempts started"),
 			Doubted: counter("in_doubt", "Recipients who may receive a duplicate because the outcome of an attempt is unknown"),
 			Damaged: counter("damaged", "Messages whose content was corrupt on every reachable replica"),
@@ -91,7 +91,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 				to.ObserveInt64(quarantined, 1, metric.WithAttributes(attribute.String("id", string(id))))
 			}
 			_ = q.shards.View(o.Shard(), func(r state.Reader) {
-				c := state.Count(r)
+				c := state.ReadCounts(r)
 				n.Messages += c.Messages
 				held, _ := state.CountHeld(r)
 				n.Held += held
@@ -146,7 +146,7 @@ func outcomeOptions() map[event.Kind]metric.MeasurementOption {
 	options := map[event.Kind]metric.MeasurementOption{}
 	for kind, name := range map[event.Kind]string{
 		event.KindDelivered: "delivered", event.KindDeferred: "deferred", event.KindFailed: "failed",
-		event.KindReturned: "returned", event.KindDoubted: "doubted", event.KindExpired: "expired",
+		event.KindReturned: "returned", event.KindInDoubt: "doubted", event.KindExpired: "expired",
 		event.KindWarned: "warned", event.KindAccepted: "accepted",
 	} {
 		options[kind] = metric.WithAttributeSet(attribute.NewSet(attribute.String("event", name)))

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -30,7 +30,7 @@ func TestQueueMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inDoubt := &event.Doubted{Number: c.Number, Recipients: []uint32{0}, By: h.Process(), Term: o.Term()}
+	inDoubt := &event.InDoubt{Number: c.Number, Recipients: []uint32{0}, By: h.Process(), Term: o.Term()}
 	if err := h.Resolve(t.Context(), Outcome{ID: c.ID, Events: []event.Event{inDoubt}}); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func TestContentIsServedToOtherNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.serveContent(t.Context(), request); !errors.Is(err, office.ErrNotFound) {
+	if _, err := h.serveContent(t.Context(), request); !errors.Is(err, leader.ErrNotFound) {
 		t.Errorf("serveContent() for a missing part = %v, want ErrNotFound", err)
 	}
 	if _, err := h.serveContent(t.Context(), []byte("{")); err == nil {
@@ -139,7 +139,7 @@ func TestDeliveryAfter451CountsAsInDoubt(t *testing.T) {
 	if err := h.Resolve(t.Context(), Outcome{ID: c.ID, Events: []event.Event{delivered}}); err != nil {
 		t.Fatal(err)
 	}
-	recalled := event.Group{ID: c.ID, Events: []event.Event{&event.Doubted{Recalled: true}}}
+	recalled := event.Group{ID: c.ID, Events: []event.Event{&event.InDoubt{Recalled: true}}}
 	if v := h.shards.Propose(t.Context(), 1, recalled); v.Err != nil || v.Result != state.Applied {
 		t.Fatalf("Propose(Doubted) = %+v, want Applied", v)
 	}

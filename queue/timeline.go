@@ -4,22 +4,22 @@ import (
 	"time"
 
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
-// timedView is a view of a shard through which times are read as wall-clock time (PROTOCOL 20).
-type timedView struct {
+// wallClockView is a view of a shard through which times are read as wall-clock time (PROTOCOL 20).
+type wallClockView struct {
 	state.Reader
 	timeline state.Timeline
 	applied  uint64
 }
 
 // AppliedIndex returns the index of the last entry that the view reflects, for state.VersionOf.
-func (v timedView) AppliedIndex() uint64 { return v.applied }
+func (v wallClockView) AppliedIndex() uint64 { return v.applied }
 
 // Timeline returns the shard's timeline, for state.TimelineOf.
-func (v timedView) Timeline() state.Timeline { return v.timeline }
+func (v wallClockView) Timeline() state.Timeline { return v.timeline }
 
 // timeline returns the timeline of a shard, or the identity if this node has no replica of it.
 func (ss *shards) timeline(shard uint16) state.Timeline {
@@ -51,7 +51,7 @@ func (s *shard) loadTimeline(r state.Reader) state.Timeline {
 	if t := s.timeline.Load(); t != nil {
 		return *t
 	}
-	entry, _ := state.NoteOf(r, state.TimelineKey(s.id))
+	entry, _ := state.LoadEntry(r, state.TimelineKey(s.id))
 	t := state.ParseTimeline(entry.Value)
 	s.timeline.CompareAndSwap(nil, &t)
 	return t
@@ -60,12 +60,12 @@ func (s *shard) loadTimeline(r state.Reader) state.Timeline {
 // updateTimeline keeps the cached timeline current. It is called for every applied event.
 func (s *shard) updateTimeline(e event.Event) {
 	switch e := e.(type) {
-	case *event.Noted:
+	case *event.EntrySet:
 		if e.Key == state.TimelineKey(s.id) {
 			t := state.ParseTimeline(e.Value)
 			s.timeline.Store(&t)
 		}
-	case *event.Unnoted:
+	case *event.EntryDeleted:
 		if e.Key == state.TimelineKey(s.id) {
 			s.timeline.Store(&state.Timeline{})
 		}
@@ -75,7 +75,7 @@ func (s *shard) updateTimeline(e event.Event) {
 // recentSkew returns the largest amount by which the timestamps of the led shards are ahead. It
 // ignores errors that were detected more than a day ago: catching up needs no operator, and can
 // take much longer than an alert should last.
-func (q *Queue) recentSkew(leaders []*office.Leader, now time.Time) (skew time.Duration) {
+func (q *Queue) recentSkew(leaders []*leader.Leader, now time.Time) (skew time.Duration) {
 	for _, o := range leaders {
 		timeline := q.shards.timeline(o.Shard())
 		if at, _ := timeline.Corrected(); now.Sub(at) < 24*time.Hour {

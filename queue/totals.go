@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/totals"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
+	"quorumta/queue/totals"
 )
 
 // archiveInterval is how often a leader checks whether its shard is retiring and has totals to copy.
@@ -18,7 +18,7 @@ const archiveInterval = 5 * time.Second
 // MonthlyTotals returns the cluster's totals of one month. It returns ErrTooNew until the upgrade is finished.
 func (q *Queue) MonthlyTotals(ctx context.Context, query totals.Query) (totals.Summary, error) {
 	if len(q.members.Shards()) > 0 && q.o.Level() < event.TotalsVersion {
-		return totals.Summary{}, office.ErrTooNew
+		return totals.Summary{}, leader.ErrTooNew
 	}
 	return q.queries.MonthlyTotals(ctx, query)
 }
@@ -27,7 +27,7 @@ func (q *Queue) MonthlyTotals(ctx context.Context, query totals.Query) (totals.S
 // deleted before that has succeeded. Only the first of consecutive failures is logged.
 func (q *Queue) archiveTotalsLoop(ctx context.Context, shard uint16) {
 	failing := false
-	for ctxtime.Sleep(ctx, archiveInterval) {
+	for timeutil.Sleep(ctx, archiveInterval) {
 		if s, ok := q.node.Map().Shard(shard); !ok || !s.Retiring {
 			continue
 		}

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/system/totals"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/totals"
 )
 
 // monthlyTotals returns this month's totals as a node sees them.

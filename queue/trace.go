@@ -6,15 +6,15 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // proposeForwarded proposes groups that another node has forwarded. If that node is tracing them, it records
 // the leader's part. Parts of large messages are not traced, since there can be hundreds.
-func (ss *shards) proposeForwarded(ctx context.Context, o *office.Leader, from string, groups []event.Group) []batch.Verdict {
+func (ss *shards) proposeForwarded(ctx context.Context, o *leader.Leader, from string, groups []event.Group) []batch.Verdict {
 	events := groups[0].Events
 	if !trace.SpanContextFromContext(ctx).IsSampled() || len(events) == 0 || events[0].Kind() == event.KindBodyPart {
 		return o.Propose(ctx, groups)

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/sim"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/intake"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/test/sim"
 )
 
 // stalls unblocks the simulated disks when virtual time stalls.

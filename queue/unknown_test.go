@@ -8,14 +8,13 @@ import (
 	"quorumta/cluster/group"
 	"quorumta/mail"
 	"quorumta/queue"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 )
 
 // An operation that was proposed as the quorum was lost may still take effect, unlike a later one.
 func TestOperationWithUnknownOutcomeSaysSo(t *testing.T) {
-	added := edit.Request{Add: []mail.Address{{Local: "x", Domain: "b.example"}}}
+	added := queue.RecipientEdit{Add: []mail.Address{{Local: "x", Domain: "b.example"}}}
 	for name, operate := range map[string]func(*testing.T, *queue.Queue, mail.MessageID) error{
 		"remove": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {
 			return q.Operate(t.Context(), queue.ActionRemove, id, "op", "")

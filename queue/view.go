@@ -4,18 +4,18 @@ import (
 	"slices"
 
 	"quorumta/cluster"
-	"quorumta/cluster/group/fold"
+	"quorumta/cluster/group"
 	"quorumta/mail"
 	"quorumta/queue/feed"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/recent"
+	"quorumta/queue/state/rowcache"
 )
 
-// Here reports whether this node has a replica of a shard. It implements notes.Replicas.
+// Here reports whether this node has a replica of a shard. It implements kv.Replicas.
 func (ss *shards) Here(shard uint16) bool { return ss.shard(shard) != nil }
 
-// View calls f with a snapshot of the local replica of a shard. It implements notes.Replicas and
+// View calls f with a snapshot of the local replica of a shard. It implements kv.Replicas and
 // query.Replicas.
 func (ss *shards) View(shard uint16, f func(state.Reader)) error {
 	v, done, err := ss.q.node.View(shard)
@@ -24,7 +24,7 @@ func (ss *shards) View(shard uint16, f func(state.Reader)) error {
 	}
 	defer done()
 	applied, _ := v.Applied()
-	f(timedView{Reader: v, timeline: ss.timeline(shard), applied: applied})
+	f(wallClockView{Reader: v, timeline: ss.timeline(shard), applied: applied})
 	return nil
 }
 
@@ -67,13 +67,13 @@ func (ss *shards) Follow(shard uint16) *feed.Follower[state.Record] {
 // cachedView opens a view that serves recently written rows from memory, which suits the active leader's reads
 // of new messages. Cached rows may be newer than rows read from the store later, so only a single read is
 // consistent. The view is empty if this node has no replica.
-func (ss *shards) cachedView(shard uint16) office.View {
+func (ss *shards) cachedView(shard uint16) leader.View {
 	r := &lazyView{node: ss.q.node, shard: shard, timeline: ss.timeline(shard)}
 	if s := ss.shard(shard); s != nil {
 		r.Rows = &s.recent
 		return r
 	}
-	r.Rows = &recent.Rows{}
+	r.Rows = &rowcache.Rows{}
 	r.err = cluster.ErrNoSuchShard
 	return r
 }
@@ -81,12 +81,12 @@ func (ss *shards) cachedView(shard uint16) office.View {
 // lazyView opens a snapshot of the store only when a read misses the row cache. It is not safe for concurrent
 // use.
 type lazyView struct {
-	*recent.Rows // state.RowCache
-	node         *cluster.Node
-	shard        uint16
-	timeline     state.Timeline
-	view         fold.View
-	done         func()
+	*rowcache.Rows // state.RowCache
+	node           *cluster.Node
+	shard          uint16
+	timeline       state.Timeline
+	view           group.View
+	done           func()
 	// err is the error from opening the snapshot. If it is set, the view is empty.
 	err error
 }
@@ -130,7 +130,7 @@ func (v *lazyView) ensureOpen() bool {
 	return v.err == nil
 }
 
-// Close releases the snapshot, if one was opened. It implements office.View.
+// Close releases the snapshot, if one was opened. It implements leader.View.
 func (v *lazyView) Close() {
 	if v.done != nil {
 		v.done()

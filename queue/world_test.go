@@ -16,15 +16,15 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster"
-	"quorumta/internal/test/sim"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/test/sim"
 )
 
 // world is a cluster with its queues, running in virtual time.
@@ -53,7 +53,7 @@ type member struct {
 	ended sync.WaitGroup
 
 	mu      sync.Mutex
-	leaders map[uint16]*office.Leader
+	leaders map[uint16]*leader.Leader
 }
 
 // inWorld runs f with three nodes and three shards.
@@ -107,7 +107,7 @@ func (w *world) start(name string) {
 	o := cluster.Options{
 		Name: name, Listen: name + ":7900", Members: map[string]string{}, Incarnations: map[string]string{},
 		ClusterID: "c1", Shards: w.shards, Dir: "data", FS: disk, Network: w.net.Host(name),
-		MemoryBytes: 8 << 20, Level: event.Newest, Log: slog.New(slog.DiscardHandler), Fatal: func(error) {},
+		MemoryBytes: 8 << 20, Level: event.NewestVersion, Log: slog.New(slog.DiscardHandler), Fatal: func(error) {},
 	}
 	for _, n := range w.names {
 		o.Members[n], o.Incarnations[n] = n+":7900", "i"+n
@@ -120,7 +120,7 @@ func (w *world) start(name string) {
 		w.t.Fatal(err)
 	}
 	log := slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("on", name)
-	m := &member{name: name, node: node, disk: disk, leaders: map[uint16]*office.Leader{}}
+	m := &member{name: name, node: node, disk: disk, leaders: map[uint16]*leader.Leader{}}
 	options := queue.Options{Log: log, SpoolDir: w.t.TempDir(), SubmitWait: w.wait, Tracer: o.Tracer}
 	if w.onRecords != nil {
 		options.Tell = func(records []state.Record, _ []mail.MessageID) { w.onRecords(name, records) }
@@ -142,7 +142,7 @@ func (w *world) start(name string) {
 }
 
 // trackLeader registers an active leader until its leadership ends.
-func (m *member) trackLeader(ctx context.Context, o *office.Leader) {
+func (m *member) trackLeader(ctx context.Context, o *leader.Leader) {
 	m.mu.Lock()
 	m.leaders[o.Shard()] = o
 	m.mu.Unlock()
@@ -168,9 +168,9 @@ func (w *world) running() []string {
 }
 
 // awaitLeader waits for the shard to have an active leader on a node that is not in except.
-func (w *world) awaitLeader(shard uint16, except ...string) (*office.Leader, *member) {
+func (w *world) awaitLeader(shard uint16, except ...string) (*leader.Leader, *member) {
 	w.t.Helper()
-	var leader *office.Leader
+	var leader *leader.Leader
 	var holder *member
 	w.within(30*time.Second, fmt.Sprintf("shard %d has a leader", shard), func() bool {
 		for _, name := range w.running() {
@@ -250,7 +250,7 @@ func (w *world) kinds(m *member, id mail.MessageID) []event.Kind {
 	return kinds
 }
 
-func delivered(c office.Claim) queue.Outcome {
+func delivered(c leader.Claim) queue.Outcome {
 	return queue.Outcome{ID: c.ID, Events: []event.Event{
 		&event.Delivered{Recipients: c.Recipients, Attempt: event.Attempt{Number: c.Number}}}}
 }
@@ -318,7 +318,7 @@ func TestMailOfDeadNodeFailsOver(t *testing.T) {
 		})
 		t.Logf("what was not claimed moved after %v", time.Since(start))
 		w.within(5*time.Second, "the doubt is on record", func() bool {
-			return slices.Contains(w.kinds(m, claimed), event.KindDoubted)
+			return slices.Contains(w.kinds(m, claimed), event.KindInDoubt)
 		})
 		t.Logf("what was in doubt moved after %v", time.Since(start))
 		w.within(time.Second, "what was in doubt is claimed", func() bool {
@@ -397,11 +397,11 @@ func TestPartitionedLeaderDoesNotEndData(t *testing.T) {
 			}
 		}
 		successor, m := w.awaitLeader(3, old.name)
-		if err := o.MaySend(held); !errors.Is(err, office.ErrLeadershipLost) {
+		if err := o.MaySend(held); !errors.Is(err, leader.ErrLeadershipLost) {
 			t.Errorf("err = %v, want ErrLeadershipLost", err)
 		}
 		w.within(5*time.Second, "both are in doubt", func() bool {
-			return slices.Contains(w.kinds(m, early), event.KindDoubted) && slices.Contains(w.kinds(m, late), event.KindDoubted)
+			return slices.Contains(w.kinds(m, early), event.KindInDoubt) && slices.Contains(w.kinds(m, late), event.KindInDoubt)
 		})
 		resolved := make(chan error, 1)
 		go func() { resolved <- old.queue.Resolve(t.Context(), delivered(sent)) }()

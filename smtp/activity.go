@@ -3,13 +3,13 @@ package smtp
 import (
 	"cmp"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 )
 
-// Activity is told what applications do. Its methods are called concurrently and must not block.
-type Activity interface {
+// ActivityObserver is told what applications do. Its methods are called concurrently and must not block.
+type ActivityObserver interface {
 	// LoggedIn reports that a client has given the right password for a user name.
 	LoggedIn(user string)
 	// Accepted reports a message that has exceeded no rate limit. viaAPI means that it came with an API key.

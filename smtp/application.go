@@ -3,8 +3,8 @@ package smtp
 import (
 	"cmp"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 )

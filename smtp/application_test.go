@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/smtp"
@@ -15,7 +15,7 @@ import (
 
 // withNames returns options whose stages assign the applications that the templates yield. The application shop
 // has suppressed the local part "gone".
-func withNames(t *testing.T, connect, rcpt, content string, refused chan<- smtp.Refusal) func(*smtp.Options) {
+func withNames(t *testing.T, connect, rcpt, content string, refused chan<- smtp.Rejection) func(*smtp.Options) {
 	return func(o *smtp.Options) {
 		naming := func(text string) []rules.Rule {
 			name, err := o.Policy.Env.Template(text, "client", "sender", "rcpt", "header")
@@ -28,7 +28,7 @@ func withNames(t *testing.T, connect, rcpt, content string, refused chan<- smtp.
 		o.Policy.Rcpt = smtp.Rules(slices.Concat(naming(rcpt), o.Policy.Rcpt.(smtp.Rules)))
 		o.Suppressed = func(application string, to mail.Address) bool { return application == "shop" && to.Local == "gone" }
 		if refused != nil {
-			o.Refused = func(r smtp.Refusal) { refused <- r }
+			o.Refused = func(r smtp.Rejection) { refused <- r }
 		}
 	}
 }
@@ -39,10 +39,10 @@ func TestRulesNameTheApplication(t *testing.T) {
 		level                        int
 		connect, rcpt, content, want string
 	}{
-		{event.Newest, "", "", "", "client:127.0.0.1"},
-		{event.Newest, "first", "second", "third", "first"},
-		{event.Newest, "", "To-${rcpt.local}", "third", "to-b"},
-		{event.Newest, "", "", `${header["Subject"]}`, "viagra"},
+		{event.NewestVersion, "", "", "", "client:127.0.0.1"},
+		{event.NewestVersion, "first", "second", "third", "first"},
+		{event.NewestVersion, "", "To-${rcpt.local}", "third", "to-b"},
+		{event.NewestVersion, "", "", `${header["Subject"]}`, "viagra"},
 		{event.ApplicationsVersion - 1, "first", "", "", "client:127.0.0.1"},
 	} {
 		h := openAt(t, func() int { return c.level }, withNames(t, c.connect, c.rcpt, c.content, nil))
@@ -59,7 +59,7 @@ func TestRulesNameTheApplication(t *testing.T) {
 
 // A rejected recipient does not name the message, and an invalid name defers the recipient.
 func TestOnlyAcceptedRecipientsNameTheApplication(t *testing.T) {
-	refused := make(chan smtp.Refusal, 2)
+	refused := make(chan smtp.Rejection, 2)
 	h := open(t, withNames(t, "", "${rcpt.local}", "", refused))
 	c := h.dialAndGreet()
 	c.command("MAIL FROM:<a@example.net>", "250")

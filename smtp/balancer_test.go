@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"quorumta/smtp"
-	"quorumta/smtp/caller"
 )
 
 func TestUnreadyServerGreetsWith421(t *testing.T) {
@@ -22,7 +21,7 @@ func TestUnreadyServerGreetsWith421(t *testing.T) {
 	c.expectReply("421 4.3.2")
 	c.expectClose()
 
-	conn, err := h.server.Connect("mx", caller.AuthenticatedConn{Account: "root"})
+	conn, err := h.server.Connect("mx", smtp.AuthenticatedConn{Account: "root"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +36,7 @@ func TestUnreadyServerGreetsWith421(t *testing.T) {
 func TestLocalMailWaitsForThePolicy(t *testing.T) {
 	var current atomic.Bool
 	h := open(t, func(o *smtp.Options) { o.AwaitPolicy = current.Load })
-	conn, err := h.server.Connect("mx", caller.AuthenticatedConn{Account: "root"})
+	conn, err := h.server.Connect("mx", smtp.AuthenticatedConn{Account: "root"})
 	if err != nil {
 		t.Fatal(err)
 	}

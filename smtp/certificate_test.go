@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/test/certs"
+	"quorumta/internal/testenv"
 	"quorumta/smtp"
 )
 
 func TestServerAuthClientCertificate(t *testing.T) {
-	ours := certs.NewCA(t)
+	ours := testenv.NewCA(t)
 	for _, x := range []struct {
-		by            *certs.Cert
+		by            *testenv.Cert
 		purpose       x509.ExtKeyUsage
 		allow         bool
 		reply, reason string
@@ -21,7 +21,7 @@ func TestServerAuthClientCertificate(t *testing.T) {
 		{ours, x509.ExtKeyUsageServerAuth, true, "250", ""},
 		{ours, x509.ExtKeyUsageServerAuth, false, "550", "set tls.allow_server_auth"},
 		{ours, x509.ExtKeyUsageCodeSigning, true, "550", "incompatible key usage"},
-		{certs.NewCA(t), x509.ExtKeyUsageServerAuth, true, "550", "unknown authority"},
+		{testenv.NewCA(t), x509.ExtKeyUsageServerAuth, true, "550", "unknown authority"},
 	} {
 		h := open(t, func(o *smtp.Options) {
 			o.TLS = serverTLS(t)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/policy/filter"
+	"quorumta/policy/filter"
 )
 
 const (
@@ -45,7 +45,7 @@ func (s *session) resolveClientName(timeout time.Duration) error {
 // As in Postfix and Exim, the filters then run without a name. A connection waits in vain at most once, and a rule
 // that needs the name still gets the full timeout.
 func (s *session) clientNameForFilters(chain filter.Chain) (name string, failed bool) {
-	if s.nameResolved || !slices.ContainsFunc(chain, func(f filter.Named) bool { return !f.IgnoresClient }) {
+	if s.nameResolved || !slices.ContainsFunc(chain, func(f filter.Configured) bool { return !f.IgnoresClient }) {
 		return s.client.Name, false
 	}
 	if s.nameErr != nil || s.state.optionalNameFailed {
@@ -64,7 +64,7 @@ func (s *session) requireClientName() error {
 	if _, err := s.clientName(); err != nil {
 		s.server.o.Log.Warn("reverse DNS lookup of the client failed", "client", s.client.IP, "error", err)
 		s.server.metrics.Refused(s.conn.Context(), "policy_error")
-		return policyFailed.reply()
+		return rejectPolicyFailed.reply()
 	}
 	return nil
 }

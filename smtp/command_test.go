@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy/submission"
+	"quorumta/mail/submission"
 	"quorumta/smtp"
 )
 
@@ -57,7 +57,7 @@ func TestAddressesBeforeCompletion(t *testing.T) {
 	for domain, want := range map[string]string{"example.org": "joe", "other.example": "joe@x.example"} {
 		h := open(t, func(o *smtp.Options) {
 			o.Listeners[0].Submission = &smtp.Submission{From: "nobody", HeadersFrom: "loopback", UnqualifiedFor: []string{domain}, Rules: submission.Rules{Domain: "x.example"}}
-			o.Policy.Content = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+			o.Policy.Content = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 				if valid, err := m.Facts.Content.ValidAddresses(); valid || err != nil {
 					t.Errorf("ValidAddresses() = %t, %v; want false", valid, err)
 				}

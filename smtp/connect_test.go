@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 )
@@ -17,7 +17,7 @@ import (
 func openWithConnectRule(t *testing.T, d smtp.Decision, err error) *testServer {
 	t.Helper()
 	return open(t, func(o *smtp.Options) {
-		o.Policy.Connect = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+		o.Policy.Connect = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 			if m.Facts.ClientIP.String() != "127.0.0.1" || m.Facts.Listener != "mx" {
 				t.Errorf("the rule saw client %s at listener %s, want 127.0.0.1 at mx", m.Facts.ClientIP, m.Facts.Listener)
 			}
@@ -68,7 +68,7 @@ func TestEarlyTalkersAreRejected(t *testing.T) {
 // Recipient rules can replace a recipient or add a copy.
 func TestRulesRedirectRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Do: policy.Accept}}
 			effects := rules.EvaluatedEffects{Rule: "service", Handling: mail.Handling{Add: []string{"X-For: " + m.Facts.Rcpt.Local}}}
 			switch m.Facts.Rcpt.Local {
@@ -107,11 +107,11 @@ func TestRulesRedirectRecipients(t *testing.T) {
 // The effects of connection rules apply to all mail, and those of recipient rules to one recipient.
 func TestRuleEffectsAreRecorded(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Connect = stage(func(context.Context, *smtp.Mail) (smtp.Decision, error) {
+		o.Policy.Connect = stage(func(context.Context, *smtp.StageInput) (smtp.Decision, error) {
 			vars := mail.Vars{{Name: "from", Text: "outside"}}
 			return smtp.Decision{Vars: vars, Said: []rules.EvaluatedEffects{{Rule: "outside", Handling: mail.Handling{Vars: vars}}}}, nil
 		})
-		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 			if got := m.Facts.Vars.Get("from"); got != "outside" {
 				t.Errorf("vars.from = %q, want outside", got)
 			}

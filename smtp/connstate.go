@@ -5,17 +5,16 @@ import (
 	"net"
 	"net/netip"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
-	"quorumta/smtp/caller"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/smtp/rules"
 )
 
 // connState is the state of a connection that outlasts each EHLO.
 type connState struct {
 	addr netip.Addr
-	app  *caller.Application // nil unless the message came through the API
+	app  *APIClient // nil unless the message came through the API
 	// account is the local account of a client on a Unix socket, or "".
 	account string
 	// replayed marks a replay, which has no timeouts or spans.
@@ -46,7 +45,7 @@ type connState struct {
 	// failure is the most recent error of a stage.
 	failure error
 	// inputs holds the inputs of the connect stage.
-	inputs policy.Inputs
+	inputs policy.RecordedInput
 	// lookups holds the lookups of the connect stage, or is nil.
 	lookups *policy.QueryCache
 	class   classification

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"sync"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/security/mailauth/authresults"
 	"quorumta/mail"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
+	"quorumta/policy"
 	"quorumta/queue/event"
+	"quorumta/security/authresults"
 )
 
 // inspectContent runs header completion, filters and content rules, in that order, on a fully received
@@ -21,7 +21,7 @@ func (s *session) inspectContent(t *transaction, a *inboundStream) ([]mail.Heade
 		return nil, nil // nothing inspects the content
 	}
 	defer s.cancelOnDisconnect(t)()
-	m := &Mail{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
+	m := &StageInput{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
 	defer s.recordHeaderInputs(t, m)
 	if err := s.completeHeader(m); err != nil {
 		return nil, s.stageFailure(stageContent, err)
@@ -66,12 +66,12 @@ func (s *session) cancelOnDisconnect(t *transaction) (end func()) {
 
 // addContentVariables adds lazily computed policy variables about the content to m.Facts. The returned function
 // gives the header error, if any, that made the author fact empty.
-func (s *session) addContentVariables(t *transaction, m *Mail) (unread func() error) {
+func (s *session) addContentVariables(t *transaction, m *StageInput) (unread func() error) {
 	f := m.Facts
 	failed := error(nil)
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := m.Header()
-		return fields.ValuesByName(h.Bytes()), err
+		return header.ValuesByName(h.Bytes()), err
 	})
 	f.Author = sync.OnceValue(func() mail.Address {
 		h, err := m.Header()
@@ -100,7 +100,7 @@ func (s *session) addContentVariables(t *transaction, m *Mail) (unread func() er
 }
 
 // runContentStage runs the content stage and applies its decision to the transaction.
-func (s *session) runContentStage(t *transaction, m *Mail) error {
+func (s *session) runContentStage(t *transaction, m *StageInput) error {
 	if t.policy.Content == nil {
 		return nil
 	}
@@ -119,7 +119,7 @@ func (s *session) runContentStage(t *transaction, m *Mail) error {
 	}
 	h, err := m.Header()
 	if err == nil {
-		h, err = fields.NormalizeAdded(h, d.Header, t.envelope.UTF8)
+		h, err = header.NormalizeAdded(h, d.Header, t.envelope.UTF8)
 	}
 	if err == nil {
 		err = s.rewriteHeader(m, h)
@@ -172,7 +172,7 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 
 // addAuthResults adds the sender authentication results to the header if they were requested. It always
 // removes inbound results that claim to be ours.
-func (s *session) addAuthResults(t *transaction, m *Mail) error {
+func (s *session) addAuthResults(t *transaction, m *StageInput) error {
 	if t.senderAuth == nil {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (s *session) addAuthResults(t *transaction, m *Mail) error {
 		return s.rewriteHeader(m, r.Stamp(h))
 	}
 	original := len(h)
-	h = slices.DeleteFunc(h, func(f fields.Field) bool { return authresults.Forged(f, s.server.o.Hostname) })
+	h = slices.DeleteFunc(h, func(f header.Field) bool { return authresults.Forged(f, s.server.o.Hostname) })
 	if len(h) == original {
 		return nil
 	}
@@ -200,7 +200,7 @@ func (s *session) addAuthResults(t *transaction, m *Mail) error {
 }
 
 // rewriteHeader records in m the edits that turn the client's header into to.
-func (s *session) rewriteHeader(m *Mail, to fields.Header) error {
+func (s *session) rewriteHeader(m *StageInput, to header.Header) error {
 	from, err := m.unedited().Header()
 	if err != nil {
 		return err
@@ -227,14 +227,14 @@ func (t *transaction) splitTopEdits(edits []mail.HeaderEdit) (above string, rest
 
 // diffHeader returns the edits that turn from into to. It fails if they exceed the limits or the cluster
 // cannot store them yet.
-func (s *session) diffHeader(from, to fields.Header) ([]mail.HeaderEdit, error) {
+func (s *session) diffHeader(from, to header.Header) ([]mail.HeaderEdit, error) {
 	e := &s.tx.envelope
-	edits := fields.Edits(from, to)
+	edits := header.Diff(from, to)
 	if len(edits) == 0 {
 		return nil, nil
 	}
 	if len(edits) > maxEdits {
-		return nil, fmt.Errorf("%w: editing it would take %d changes, but the limit is %d", fields.ErrTooLong, len(edits), maxEdits)
+		return nil, fmt.Errorf("%w: editing it would take %d changes, but the limit is %d", header.ErrTooLong, len(edits), maxEdits)
 	}
 	added := 0
 	for _, x := range edits {

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
@@ -47,7 +47,7 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 		o.Policy.Content = smtp.ContentRules{
 			{Name: "strict", If: contentCondition(t, env, `rcpt.local == "strict" && `+isSpam), Own: true, Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "No spam"}},
 			{Name: "drop", If: contentCondition(t, env, `rcpt.local == "drop" && `+isSpam), Own: true, Do: policy.Discard},
-			{Name: "junk", If: contentCondition(t, env, isSpam), Own: true, Effects: rules.Effects{Set: []rules.Setting{{Name: "folder", To: folder}}}},
+			{Name: "junk", If: contentCondition(t, env, isSpam), Own: true, Effects: rules.Effects{Set: []rules.Assignment{{Name: "folder", To: folder}}}},
 			{Name: "look", If: contentCondition(t, env, `rcpt.local == "hold" && `+isSpam), Own: true, Do: policy.Hold},
 		}
 	})
@@ -94,7 +94,7 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 			}
 			return created
 		}
-		o.Policy.Rcpt = smtp.Rules{{Name: "team", Effects: rules.Effects{Set: []rules.Setting{{Name: "team", To: text("${rcpt.local}s")}}}, Do: policy.Accept}}
+		o.Policy.Rcpt = smtp.Rules{{Name: "team", Effects: rules.Effects{Set: []rules.Assignment{{Name: "team", To: text("${rcpt.local}s")}}}, Do: policy.Accept}}
 		o.Policy.Content = smtp.ContentRules{
 			{Name: "sales", If: contentCondition(t, env, `vars.team == "sales"`), Effects: rules.Effects{To: text("till@example.org"), Copy: text("archive@example.org")}},
 		}
@@ -137,7 +137,7 @@ func TestLongHeaderIsRefused(t *testing.T) {
 func TestUnreadableContentPassesNoRule(t *testing.T) {
 	for do, want := range map[policy.Verdict]string{policy.Reject: "554 5.6.0", policy.Discard: "554 5.6.0", policy.Hold: "554 5.6.0", policy.Accept: "250", "": "250"} {
 		h := open(t, func(o *smtp.Options) {
-			programs, err := o.Policy.Env.Condition(`parts.exists(p, p.extension == "exe")`, policy.ContentFacts()...)
+			programs, err := o.Policy.Env.Condition(`parts.exists(p, p.extension == "exe")`, policy.ContentStageGroups()...)
 			if err != nil {
 				t.Fatal(err)
 			}

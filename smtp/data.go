@@ -16,12 +16,11 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 
-	"quorumta/internal/policy/rewrite"
-	"quorumta/internal/policy/submission"
 	"quorumta/mail"
+	"quorumta/mail/submission"
+	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/smtp/watch"
 )
 
 // chunkSize is the number of content bytes passed to the queue at a time.
@@ -64,7 +63,7 @@ func (s *session) Data(r io.Reader) error {
 		r = submission.SeparateBody(r)
 	}
 	r = s.markLongLines(t, r)
-	var h watch.Header
+	var h HeaderScanner
 	s.server.throttle(s.conn.Context())
 	head, err := readHead(r, *buf.bytes, &h)
 	s.startTrace(t, traceFields{head, h.Traceparent}, start)
@@ -73,7 +72,7 @@ func (s *session) Data(r io.Reader) error {
 		return s.rejectMessage(t, err)
 	}
 	if h.Received > s.server.limits.Load().Received {
-		return s.rejectMessage(t, looping.reply())
+		return s.rejectMessage(t, rejectLoop.reply())
 	}
 	if len(t.envelope.Recipients) == 0 { // rules discarded every recipient
 		return s.discardContent(t, r, head, *buf.bytes, &h)
@@ -120,7 +119,7 @@ func (s *Server) throttle(ctx context.Context) {
 }
 
 // readHead reads into buf until the header ends, the content ends or buf is full, and returns the bytes read.
-func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
+func readHead(r io.Reader, buf []byte, h *HeaderScanner) ([]byte, error) {
 	n := 0
 	for !h.Over && len(buf)-n >= 2 {
 		m, err := r.Read(buf[n:])
@@ -138,7 +137,7 @@ func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
 
 // store streams the content into the queue, commits it and returns the message ID. head is the part that has
 // already been read into buf.
-func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuffer, h *watch.Header) (mail.MessageID, error) {
+func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuffer, h *HeaderScanner) (mail.MessageID, error) {
 	fingerprint := s.fingerprint(t, h.MessageID)
 	wait := s.newOutageWait("data")
 	defer wait.addSpan(t.trace.ctx)
@@ -174,7 +173,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 		h.Scan(p)
 		if h.Received > s.server.limits.Load().Received {
 			upload.Abort()
-			return "", looping.reply()
+			return "", rejectLoop.reply()
 		}
 	}
 	t.trace.endReceive()
@@ -189,7 +188,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 
 // prepareSubmission runs every step between the last byte of a message and its commit, and returns the
 // metadata to store with the content.
-func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *watch.Header) (intake.Submission, error) {
+func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *HeaderScanner) (intake.Submission, error) {
 	t.recorded.whole = true
 	t.recorded.size = t.size
 	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
@@ -289,7 +288,7 @@ func (s *session) rejectMessage(t *transaction, err error) error {
 		reason = by.reason
 	}
 	if !errors.As(err, &reply) {
-		reply = queueReply(err)
+		reply = queueFailureReply(err)
 		reason = "unavailable"
 		if errors.Is(err, errIncomplete) {
 			reason = "cut_off"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/smtp"
 )
 

@@ -9,12 +9,12 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
 	"quorumta/mail/parts"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
 )
@@ -39,7 +39,7 @@ func (r *rejection) Unwrap() error { return r.SMTPError }
 
 // runStage runs a policy stage, records its verdict and applies its delay. The rejection is nil only if the
 // mail may proceed.
-func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *rejection) {
+func (s *session) runStage(name string, stage Stage, m *StageInput) (Decision, *rejection) {
 	t := s.tx
 	ctx := s.tracedContext()
 	if t.trace != nil {
@@ -139,7 +139,7 @@ func (s *session) delay(ctx context.Context, limit time.Duration) {
 
 // decideWithTimeout calls stage.Decide with the StageTime timeout. Built-in rules and replays run without it:
 // rules block only on lookups, which have their own timeouts.
-func (s *session) decideWithTimeout(ctx context.Context, stage Stage, m *Mail) (Decision, error) {
+func (s *session) decideWithTimeout(ctx context.Context, stage Stage, m *StageInput) (Decision, error) {
 	switch stage.(type) {
 	case Rules, ContentRules:
 		return stage.Decide(ctx, m)
@@ -179,15 +179,15 @@ func normalizeDecision(name string, d *policy.Decision) error {
 func (s *session) stageFailure(name string, err error) *rejection {
 	s.state.failure = err
 	switch {
-	case errors.Is(err, fields.ErrTooLong):
-		return &rejection{longHeader.reply(), "content"}
+	case errors.Is(err, header.ErrTooLong):
+		return &rejection{rejectLongHeader.reply(), "content"}
 	case errors.Is(err, parts.ErrMalformed):
 		return &rejection{malformedReply(err), "content"}
-	case s.tx.trace != nil && context.Cause(s.tx.trace.ctx) == wire.ErrGone:
-		return &rejection{policyFailed.reply(), "cut_off"}
-	case errors.Is(err, filter.ErrRefused): // a retry would be just as large
+	case s.tx.trace != nil && context.Cause(s.tx.trace.ctx) == wire.ErrClientGone:
+		return &rejection{rejectPolicyFailed.reply(), "cut_off"}
+	case errors.Is(err, filter.ErrCannotScan): // a retry would be just as large
 		s.server.o.Log.Warn("message rejected because a filter cannot process it", "client", s.client.IP, "from", s.tx.envelope.From.String(), "error", err)
-		return &rejection{tooLargeToFilter.reply(), "content"}
+		return &rejection{rejectTooLargeToFilter.reply(), "content"}
 	}
 	level, advice := logLevelFor(err, slog.LevelError)
 	s.server.o.Log.Log(s.conn.Context(), level, "policy failed"+advice, "stage", name, "client", s.client.IP,
@@ -197,7 +197,7 @@ func (s *session) stageFailure(name string, err error) *rejection {
 
 // malformedReply returns the reply to content that cannot be parsed, with the limit that it exceeds.
 func malformedReply(err error) *gosmtp.SMTPError {
-	reply := *malformed.reply()
+	reply := *rejectMalformed.reply()
 	var cause interface{ Reason() string }
 	if errors.As(err, &cause) {
 		reply.Message += ": " + cause.Reason()
@@ -210,7 +210,7 @@ func (s *session) deferForError(err error) *rejection {
 	if report := s.server.o.PolicyFailed; report != nil && !s.state.replayed {
 		report(err)
 	}
-	return &rejection{policyFailed.reply(), "policy_error"}
+	return &rejection{rejectPolicyFailed.reply(), "policy_error"}
 }
 
 // logLevelFor returns the log level and operator advice for a rule error. An unresponsive service causes an
@@ -229,12 +229,12 @@ func logLevelFor(err error, otherwise slog.Level) (level slog.Level, advice stri
 
 // runRcptStage runs the rcpt stage for a recipient. It returns the decision, or the SMTP reply as an error if
 // the recipient is rejected.
-func (s *session) runRcptStage(facts *policy.Facts) (Decision, error) {
+func (s *session) runRcptStage(facts *policy.Input) (Decision, error) {
 	stage := s.tx.policy.Rcpt
 	if stage == nil {
 		stage = Rules(nil)
 	}
-	d, refused := s.runStage(stageRcpt, stage, &Mail{Facts: facts, Envelope: &s.tx.envelope})
+	d, refused := s.runStage(stageRcpt, stage, &StageInput{Facts: facts, Envelope: &s.tx.envelope})
 	if refused != nil {
 		s.server.metrics.Refused(s.conn.Context(), refused.reason)
 		return d, refused.SMTPError

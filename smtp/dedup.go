@@ -2,7 +2,6 @@ package smtp
 
 import (
 	"quorumta/queue/intake"
-	"quorumta/smtp/caller"
 )
 
 // deduplicateOff is the value of ListenerOptions.Once that disables deduplication.
@@ -23,5 +22,5 @@ func (s *session) fingerprint(t *transaction, id string) *intake.Fingerprint {
 	case s.client.Login != "":
 		return intake.NewFingerprint("login "+s.client.Login, &t.envelope, id)
 	}
-	return intake.NewFingerprint("client "+caller.Net(s.state.addr).String(), &t.envelope, id)
+	return intake.NewFingerprint("client "+clientPrefix(s.state.addr).String(), &t.envelope, id)
 }

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
+	"quorumta/policy/filter"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/smtp"
@@ -75,7 +75,7 @@ func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 	f := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
 		body := fmt.Sprintf("body %d\r\n%s", checks.Add(1), strings.Repeat("of a milter\r\n", 10_000))
 		return filter.Finding{
-			Edits: []filter.Edit{{Do: filter.Add, Name: "X-Seen", Value: "yes"}},
+			Edits: []filter.Edit{{Do: filter.EditAdd, Name: "X-Seen", Value: "yes"}},
 			Body:  func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(body)), nil },
 		}, nil
 	}}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy/filter"
+	"quorumta/policy/filter"
 	"quorumta/smtp"
 )
 

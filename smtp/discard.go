@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
+	"quorumta/policy/filter"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 )
@@ -17,7 +17,7 @@ type Discard struct {
 	Stage  string
 	Rule   string
 	Client event.Client
-	// App and Assigned are as in Refusal.
+	// App and Assigned are as in Rejection.
 	App, Assigned string
 	// From and To are as the client gave them. Rewritten has the addresses that rules had put in place of some recipients.
 	From      string

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"testing"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/queue/event"
 	"quorumta/smtp"
 )
@@ -92,7 +92,7 @@ func TestMessageRecordsItsRejectedAndDiscardedRecipients(t *testing.T) {
 	c.command("DATA", "354")
 	m, _ := h.message(queueIDOf(c.command("x\r\n.", "250")))
 	got := m.Accepted.Omitted
-	if len(got) != 2 || got[0].Address != "anna@old.example" || !strings.HasPrefix(got[0].Reply, "550") || got[1] != (event.Omitted{Address: "late@example.org", Rule: "junk"}) {
+	if len(got) != 2 || got[0].Address != "anna@old.example" || !strings.HasPrefix(got[0].Reply, "550") || got[1] != (event.OmittedRecipient{Address: "late@example.org", Rule: "junk"}) {
 		t.Errorf("Omitted = %+v, want one rejection and one discard", got)
 	}
 	if m, _ := h.message(c.send("x\r\n")); m.Accepted.Omitted != nil {

@@ -22,7 +22,7 @@ func TestDisconnectCancelsWork(t *testing.T) {
 			h := open(t, func(o *smtp.Options) {
 				o.TLS, o.Listeners[0].TLS = serverTLS(t), smtp.TLSOffer
 				o.Policy.StageTime = time.Hour
-				o.Policy.Content = stage(func(ctx context.Context, m *smtp.Mail) (smtp.Decision, error) {
+				o.Policy.Content = stage(func(ctx context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 					<-ctx.Done()
 					_, err := m.Header()
 					ended <- [2]error{context.Cause(ctx), err}
@@ -43,7 +43,7 @@ func TestDisconnectCancelsWork(t *testing.T) {
 			c.write("x\r\n.\r\n")
 			_ = c.conn.Close()
 			for _, err := range <-ended {
-				if !errors.Is(err, wire.ErrGone) {
+				if !errors.Is(err, wire.ErrClientGone) {
 					t.Errorf("the stage ended with %v, want ErrGone", err)
 				}
 			}

@@ -9,12 +9,11 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
 	"quorumta/mail/feedback"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
-	"quorumta/smtp/watch"
 )
 
 // policyActions returns the actions that connect rules apply to all mail of the connection.
@@ -47,7 +46,7 @@ func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision)
 
 // addCopyRule notes that a rule has added a blind copy or a journal report, so that its name is hidden like them.
 func (t *transaction) addCopyRule(name string) {
-	if marker := event.CopyRule(name); !slices.Contains(t.copyRules, marker) {
+	if marker := event.CopyRuleMarker(name); !slices.Contains(t.copyRules, marker) {
 		t.copyRules = append(t.copyRules, marker)
 	}
 }
@@ -72,7 +71,7 @@ func (s *session) logDiscardedRecipient(to mail.Address, rule string) {
 var errDiscarded = errors.New("the message was discarded by a policy rule")
 
 // discardContent reads and drops a message that has no recipients left, and returns the reply.
-func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, h *watch.Header) error {
+func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, h *HeaderScanner) error {
 	var first bytes.Buffer // a discarded bounce is still recorded as feedback
 	if mayBeFeedback(t, h) {
 		if _, err := first.ReadFrom(io.MultiReader(bytes.NewReader(head), io.LimitReader(r, feedback.MaxRead))); err != nil {
@@ -91,7 +90,7 @@ func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, 
 }
 
 // acknowledgeDiscarded logs and reports a discarded message, and returns a 250 reply without a queue ID.
-func (s *session) acknowledgeDiscarded(t *transaction, h *watch.Header) error {
+func (s *session) acknowledgeDiscarded(t *transaction, h *HeaderScanner) error {
 	t.accepted = true
 	s.reportDiscards(t, h.MessageID, "")
 	s.server.o.Log.InfoContext(t.trace.ctx, "discarded", "client", s.client.IP, "helo", s.client.Helo,

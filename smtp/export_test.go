@@ -17,7 +17,7 @@ func (s *Server) WrapContent(wrap func(io.Reader) io.Reader) {
 
 // wrappingBackend creates wrappingSessions.
 type wrappingBackend struct {
-	port *port
+	port *endpoint
 	wrap func(io.Reader) io.Reader
 }
 

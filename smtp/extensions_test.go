@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 	"quorumta/smtp"
 )
 

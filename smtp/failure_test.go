@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/smtp"
 )
 
 func TestFailedHandshakesAreExplained(t *testing.T) {
-	failures := make(chan smtp.Refusal, 20)
+	failures := make(chan smtp.Rejection, 20)
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
-		o.Failed = func(r smtp.Refusal) { failures <- r }
+		o.Failed = func(r smtp.Rejection) { failures <- r }
 		o.Listeners = []smtp.Listener{
 			{Name: "mx", Address: "127.0.0.1:0", TLS: smtp.TLSOffer},
 			{Name: "implicit", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit},
@@ -56,7 +56,7 @@ func TestFailedHandshakesAreExplained(t *testing.T) {
 	dial(t, h.server.Addresses()[1].String()).write("EHLO printer\r\n")
 	expect("expects TLS from the first byte")
 
-	openssl := testenv.Program(t, "openssl", "openssl")
+	openssl := testenv.RequireProgram(t, "openssl", "openssl")
 	for _, version := range []string{"-tls1_2", "-tls1_3"} {
 		_ = exec.CommandContext(t.Context(), openssl, "s_client", version, "-verify_return_error", "-starttls", "smtp", "-connect", h.address()).Run()
 		expect("certificate")

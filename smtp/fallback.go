@@ -18,13 +18,13 @@ type Fallback interface {
 }
 
 // mayFallBack reports whether a client is entitled to the fallback queue.
-func (p *port) mayFallBack(v *connState) bool {
+func (p *endpoint) mayFallBack(v *connState) bool {
 	return p.server.o.Fallback != nil && p.isInNetwork(v.addr, p.Own.FallbackQueue)
 }
 
 // refusesConnection reports whether a network client gets 421 because this node cannot accept its mail. A full fallback
 // queue gets the more specific reply 452 later.
-func (p *port) refusesConnection(v *connState) bool {
+func (p *endpoint) refusesConnection(v *connState) bool {
 	o := &p.server.o
 	if !v.server.IsValid() || !o.Unready() {
 		return false

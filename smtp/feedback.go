@@ -7,18 +7,17 @@ import (
 	"strings"
 
 	"quorumta/mail/feedback"
-	"quorumta/queue/office"
-	"quorumta/smtp/watch"
+	"quorumta/queue/leader"
 )
 
 // mayBeFeedback reports whether a message may be a bounce or a complaint and should be parsed as one.
-func mayBeFeedback(t *transaction, h *watch.Header) bool {
+func mayBeFeedback(t *transaction, h *HeaderScanner) bool {
 	return t.originalSender.IsNull() || strings.EqualFold(t.originalSender.Local, "mailer-daemon") || h.IsReport() || feedback.IsComplaintSubject(h.Subject())
 }
 
 // recordFeedback adds a bounce or complaint to the history of the message that it refers to (PROTOCOL 54). It
 // runs before the 250 reply, so the client resends the report after an error.
-func (s *session) recordFeedback(t *transaction, h *watch.Header, content func() (io.Reader, error)) error {
+func (s *session) recordFeedback(t *transaction, h *HeaderScanner, content func() (io.Reader, error)) error {
 	if s.server.o.Queue == nil || !mayBeFeedback(t, h) {
 		return nil
 	}
@@ -40,7 +39,7 @@ func (s *session) recordFeedback(t *transaction, h *watch.Header, content func()
 	}
 	id, added, err := s.server.o.Queue.RecordFeedback(t.trace.ctx, report, s.client.IP)
 	switch {
-	case errors.Is(err, office.ErrTooNew):
+	case errors.Is(err, leader.ErrTooNew):
 		result = "upgrade_unfinished"
 	case err != nil:
 		return err

@@ -7,12 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/security/mailauth/batv"
-	"quorumta/internal/security/mailauth/returnpath"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/security/returnpath"
 	"quorumta/smtp"
 )
 
@@ -113,7 +112,7 @@ func TestForgedFeedbackIsIgnored(t *testing.T) {
 
 // A bounce that quotes nothing is matched by its return path, even if a rule discards it.
 func TestSignedReturnPathIdentifiesMessage(t *testing.T) {
-	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
+	tagger := &returnpath.BATVTagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Returns = &returnpath.Rules{BATV: tagger}
 		o.Policy.Rcpt = smtp.Rules{{Name: "early", If: contentCondition(t, o.Policy.Env, `rcpt.local == "early"`), Do: policy.Discard}, {Name: "all", Do: policy.Accept}}

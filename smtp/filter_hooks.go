@@ -3,17 +3,17 @@ package smtp
 import (
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
-	"quorumta/smtp/wire/parameter"
+	"quorumta/policy"
+	"quorumta/policy/filter"
+	"quorumta/smtp/wire"
 )
 
 // This file has the filter callbacks that precede the content, and the envelope changes that filters request.
 
 // filterRecipient passes a recipient to the filters that check recipients at RCPT. It returns the SMTP reply
 // if one rejects it or fails.
-func (s *session) filterRecipient(to mail.Recipient, facts *policy.Facts) error {
+func (s *session) filterRecipient(to mail.Recipient, facts *policy.Input) error {
 	var d policy.Decision
 	chain, err := s.filterChain(s.tx)
 	if err == nil && len(chain) > 0 {
@@ -37,7 +37,7 @@ func (s *session) filterRecipient(to mail.Recipient, facts *policy.Facts) error 
 
 // notifyFiltersOfRejection reports a rejected recipient to the filters that subscribe to rejections. Their
 // response is ignored.
-func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Facts, cause error) {
+func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Input, cause error) {
 	reply, ok := cause.(*gosmtp.SMTPError)
 	chain, err := s.filterChain(s.tx)
 	if err == nil && ok && len(chain) > 0 {
@@ -79,7 +79,7 @@ func (s *session) addedRecipients(f *filter.Finding) []mail.Recipient {
 	list := make([]mail.Recipient, len(f.AddRcpt))
 	for i, a := range f.AddRcpt {
 		list[i].Address = a
-		opts, refused := parameter.Rcpt(f.Parameters.Rcpt[a], parameter.Offers{})
+		opts, refused := wire.ParseRcptParameters(f.Parameters.Rcpt[a], wire.Offers{})
 		if refused != nil {
 			s.logInvalidParameters(f.Parameters.Rcpt[a], refused)
 			continue
@@ -92,13 +92,13 @@ func (s *session) addedRecipients(f *filter.Finding) []mail.Recipient {
 // replaceSender applies the sender and the MAIL parameters that a filter requested.
 func (s *session) replaceSender(t *transaction, f *filter.Finding) {
 	t.envelope.From = *f.Sender
-	opts, _, refused := parameter.Mail(f.Parameters.Mail, parameter.Offers{}, s.server.o.Now())
+	opts, _, refused := wire.ParseMailParameters(f.Parameters.Mail, wire.Offers{}, s.server.o.Now())
 	if refused != nil {
 		s.logInvalidParameters(f.Parameters.Mail, refused)
 		return
 	}
 	if opts.Return != "" {
-		t.envelope.Return = parameter.Return(opts.Return)
+		t.envelope.Return = wire.ConvertReturn(opts.Return)
 	}
 	if opts.EnvelopeID != "" {
 		t.envelope.EnvID = opts.EnvelopeID

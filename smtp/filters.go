@@ -6,11 +6,10 @@ import (
 	"io"
 	"strings"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/queue/event"
-	"quorumta/smtp/caller"
 	"quorumta/smtp/rules"
 )
 
@@ -73,8 +72,8 @@ func (s *session) connectionInfo() policy.Connection {
 	}
 	if state := s.conn.TLS(); state != nil && len(state.PeerCertificates) > 0 {
 		own := state.PeerCertificates[0]
-		c.Fingerprint = caller.Fingerprint(own.Raw)
-		c.Key = caller.Fingerprint(own.RawSubjectPublicKeyInfo)
+		c.Fingerprint = certificateFingerprint(own.Raw)
+		c.Key = certificateFingerprint(own.RawSubjectPublicKeyInfo)
 		if s.certificate != "" {
 			c.Issuer = own.Issuer.CommonName
 		}
@@ -84,7 +83,7 @@ func (s *session) connectionInfo() policy.Connection {
 
 // finishFilters waits for the filters and applies their verdict and changes. It adds their results to the
 // policy variables for content rules.
-func (s *session) finishFilters(t *transaction, a *inboundStream, m *Mail) error {
+func (s *session) finishFilters(t *transaction, a *inboundStream, m *StageInput) error {
 	if a.Filters == nil {
 		return nil
 	}
@@ -127,7 +126,7 @@ func (s *session) finishFilters(t *transaction, a *inboundStream, m *Mail) error
 
 // applyFilterVerdict applies a filter's decision. It returns a rejection, errDiscarded, or nil if the message
 // proceeds.
-func (s *session) applyFilterVerdict(t *transaction, m *Mail, d *policy.Decision) error {
+func (s *session) applyFilterVerdict(t *transaction, m *StageInput, d *policy.Decision) error {
 	if d.Do == "" {
 		return nil
 	}
@@ -148,7 +147,7 @@ func (s *session) applyFilterVerdict(t *transaction, m *Mail, d *policy.Decision
 }
 
 // applyFilterChanges applies the envelope, header and body changes that filters requested.
-func (s *session) applyFilterChanges(t *transaction, a *inboundStream, m *Mail, f *filter.Finding) error {
+func (s *session) applyFilterChanges(t *transaction, a *inboundStream, m *StageInput, f *filter.Finding) error {
 	if f.Sender != nil {
 		s.replaceSender(t, f)
 		m.Facts.Sender = *f.Sender
@@ -163,7 +162,7 @@ func (s *session) applyFilterChanges(t *transaction, a *inboundStream, m *Mail, 
 		if err != nil {
 			return err
 		}
-		h, above := filter.Apply(h, f.Edits)
+		h, above := filter.ApplyEdits(h, f.Edits)
 		for _, field := range h[:above] {
 			t.topmost += string(field)
 		}

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/smtp"
 )
 
@@ -55,7 +55,7 @@ func openWithFilter(t *testing.T, f *fakeFilter, skip bool, rules string) *testS
 			if err != nil {
 				t.Fatal(err)
 			}
-			c, err := env.Condition(rules, policy.ContentFacts()...)
+			c, err := env.Condition(rules, policy.ContentStageGroups()...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -88,7 +88,7 @@ func TestFilterFindingsAreVisibleToRules(t *testing.T) {
 func TestTooLargeForAFilter(t *testing.T) {
 	for skip, want := range map[bool]string{false: "552 5.3.4", true: "250"} {
 		h := openWithFilter(t, &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
-			return filter.Finding{}, fmt.Errorf("%w: too large", filter.ErrRefused)
+			return filter.Finding{}, fmt.Errorf("%w: too large", filter.ErrCannotScan)
 		}}, skip, "")
 		c := h.dial()
 		c.expectReply("220")
@@ -107,7 +107,7 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 		"nobody": {RemoveRcpt: []mail.Address{b, {Local: "c", Domain: "example.org"}}},
 		"hold":   {Decision: policy.Decision{Do: policy.Hold}},
 		"change": {
-			Edits:  []filter.Edit{{Do: filter.Add, Name: "X-Seen", Value: "  ü\n\t yes"}, {Do: filter.Replace, At: 1, Name: "Subject", Value: " changed"}, {Do: filter.Insert, Name: "X-Top", Value: " 1"}},
+			Edits:  []filter.Edit{{Do: filter.EditAdd, Name: "X-Seen", Value: "  ü\n\t yes"}, {Do: filter.EditReplace, At: 1, Name: "Subject", Value: " changed"}, {Do: filter.EditInsert, Name: "X-Top", Value: " 1"}},
 			Sender: &other, AddRcpt: []mail.Address{other}, RemoveRcpt: []mail.Address{b},
 			Body: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("another\r\n")), nil },
 		},

@@ -17,12 +17,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
-	"quorumta/internal/policy"
-	"quorumta/internal/test/certs"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 	"quorumta/smtp"
 )
@@ -33,7 +33,7 @@ type testServer struct {
 	queue   *queue.Queue
 	server  *smtp.Server
 	ended   chan error
-	leaders chan *office.Leader
+	leaders chan *leader.Leader
 	log     *logBuffer
 }
 
@@ -59,13 +59,13 @@ func (l *logBuffer) String() string {
 // may modify the options.
 func open(t testing.TB, change func(*smtp.Options)) *testServer {
 	t.Helper()
-	return openAt(t, func() int { return event.Newest }, change)
+	return openAt(t, func() int { return event.NewestVersion }, change)
 }
 
 // openAt is like open, with a queue at the given format version.
 func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *testServer {
 	t.Helper()
-	h := &testServer{t: t, ended: make(chan error, 1), leaders: make(chan *office.Leader, 4), log: &logBuffer{}}
+	h := &testServer{t: t, ended: make(chan error, 1), leaders: make(chan *leader.Leader, 4), log: &logBuffer{}}
 	h.openQueue(level)
 	o := smtp.Options{
 		Queue:     h.queue,
@@ -108,7 +108,7 @@ func (h *testServer) openQueue(level func() int) {
 	go func() { done <- node.Run(ctx) }()
 	go func() { done <- h.queue.Run(ctx) }()
 	go func() {
-		done <- h.queue.RunLeaders(ctx, func(ctx context.Context, o *office.Leader) {
+		done <- h.queue.RunLeaders(ctx, func(ctx context.Context, o *leader.Leader) {
 			h.leaders <- o
 			<-ctx.Done()
 		})
@@ -295,6 +295,6 @@ func idOf(t testing.TB, reply string) mail.MessageID {
 // serverTLS returns a configuration with a new certificate.
 func serverTLS(t *testing.T) *tls.Config {
 	t.Helper()
-	certificate := certs.SelfSigned(t, "relay1.example.com").TLS()
+	certificate := testenv.SelfSignedCert(t, "relay1.example.com").TLS()
 	return &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &certificate, nil }}
 }

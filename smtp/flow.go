@@ -7,16 +7,16 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mailflow"
-	"quorumta/internal/system/dependency"
+	"quorumta/internal/errutil"
 	"quorumta/mail"
+	"quorumta/telemetry/mailflow"
 )
 
 var (
-	// everydayRefusal matches the replies for an unknown or malformed recipient, a full mailbox and an oversized message.
-	everydayRefusal = regexp.MustCompile(`^\d+ [45]\.(1\.([1236]|10)|2\.[123]|3\.4) `)
-	// greylisting matches a reply or a rule name. Filters and policy services greylist too.
-	greylisting = regexp.MustCompile(`(?i)gr[ae]y.?list`)
+	// routineRejection matches the replies for an unknown or malformed recipient, a full mailbox and an oversized message.
+	routineRejection = regexp.MustCompile(`^\d+ [45]\.(1\.([1236]|10)|2\.[123]|3\.4) `)
+	// greylistingPattern matches a reply or a rule name. Filters and policy services greylist too.
+	greylistingPattern = regexp.MustCompile(`(?i)gr[ae]y.?list`)
 )
 
 // newFlowResult returns a success for a transaction, which is nil if the client has not started one.
@@ -39,7 +39,7 @@ func (s *session) recordAcceptance(t *transaction) {
 }
 
 // recordRefusal adds a refusal to Options.Flow, unless it is an everyday event or has its own alert.
-func (s *session) recordRefusal(r *Refusal) {
+func (s *session) recordRefusal(r *Rejection) {
 	flow := s.server.o.Flow
 	if flow == nil || !s.isUnexpected(r) {
 		return
@@ -64,28 +64,28 @@ func (s *session) recordRefusal(r *Refusal) {
 
 // isUnexpected reports whether a refusal may be a sign that mail cannot be submitted. Logins, rate limits and an
 // unavailable queue have their own alerts.
-func (s *session) isUnexpected(r *Refusal) bool {
+func (s *session) isUnexpected(r *Rejection) bool {
 	switch {
-	case r.Stage == "auth" || s.state.rejectedByLimit || everydayRefusal.MatchString(r.Reply):
+	case r.Stage == "auth" || s.state.rejectedByLimit || routineRejection.MatchString(r.Reply):
 		return false
 	case isPolicyFailure(r):
 		return true
 	case r.From == "": // a health check gets this far too
 		return r.Rule != "" && !s.IsOwnClient()
 	case strings.HasPrefix(r.Reply, "4"):
-		return r.Rule != "" && !greylisting.MatchString(r.Rule+" "+r.Reply)
+		return r.Rule != "" && !greylistingPattern.MatchString(r.Rule+" "+r.Reply)
 	}
 	return true
 }
 
 // isPolicyFailure reports whether a client was deferred because a rule or filter could not decide.
-func isPolicyFailure(r *Refusal) bool {
-	return strings.HasSuffix(r.Reply, policyFailed.reply().Message)
+func isPolicyFailure(r *Rejection) bool {
+	return strings.HasSuffix(r.Reply, rejectPolicyFailed.reply().Message)
 }
 
 // failedService returns the filter, lookup or policy service whose failure has caused a refusal, or "".
-func (s *session) failedService(r *Refusal) string {
-	if id, ok := dependency.Cause(s.state.failure); ok && isPolicyFailure(r) {
+func (s *session) failedService(r *Rejection) string {
+	if id, ok := errutil.FailedDependency(s.state.failure); ok && isPolicyFailure(r) {
 		return id.String()
 	}
 	return ""

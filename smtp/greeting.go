@@ -6,8 +6,8 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
 )
@@ -18,7 +18,7 @@ import (
 // A node that cannot accept mail replies 421 (RFC 5321, section 3.8), so that load balancers and mail servers
 // move on. Our own clients first wait for a brief outage to end. Local programs and the API have no other node to
 // try, and get the error in reply to MAIL.
-func (p *port) chooseGreeting(c *wire.Conn) wire.Greeting {
+func (p *endpoint) chooseGreeting(c *wire.Conn) wire.Greeting {
 	if p.refusesConnection(connStateFrom(c.Context())) && !p.awaitReadiness(c) {
 		p.server.metrics.Refused(c.Context(), "unavailable")
 		return wire.Greeting{Refuse: &gosmtp.SMTPError{
@@ -38,7 +38,7 @@ func (p *port) chooseGreeting(c *wire.Conn) wire.Greeting {
 
 // awaitReadiness lets a new client wait, and reports whether this node can then accept its mail. The client has seen no
 // greeting meanwhile, so a health check fails and a client with a list of servers can move on.
-func (p *port) awaitReadiness(c *wire.Conn) bool {
+func (p *endpoint) awaitReadiness(c *wire.Conn) bool {
 	v := connStateFrom(c.Context())
 	w := &outageWait{port: p, conn: c, stage: stageConnect, isOwn: func() bool {
 		return p.expectsLogin(v) || p.isOwnConnection(v, p.verifyCertificate(c.TLS(), v))
@@ -54,7 +54,7 @@ func (p *port) awaitReadiness(c *wire.Conn) bool {
 }
 
 // expectsLogin reports whether the listener is a submission port for this client, which cannot log in before the greeting.
-func (p *port) expectsLogin(v *connState) bool {
+func (p *endpoint) expectsLogin(v *connState) bool {
 	const submissionPort = 587 // RFC 6409
 	return len(p.Logins) > 0 && (p.submissionRules(v.addr) != nil || p.TLS == TLSImplicit || v.server.Port() == submissionPort)
 }
@@ -69,10 +69,10 @@ func (s *session) runConnectStage() (time.Duration, *rejection) {
 	}
 	// The delay is applied before the greeting, so runStage must not wait.
 	s.tx = &transaction{policy: p, delayed: rules.MaxDelay, lookups: s.newInquiry(p)}
-	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.policyVariables(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
+	d, refused := s.runStage(stageConnect, p.Connect, &StageInput{Facts: s.policyVariables(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
 	v.inputs = s.tx.lookups.AddResults("", maxLookups)
 	if s.nameResolved {
-		v.inputs = v.inputs.With(inName, s.client.Name)
+		v.inputs = v.inputs.With(inputClientName, s.client.Name)
 	}
 	v.lookups = s.tx.lookups
 	v.class = classification{} // the lookups may change it
@@ -88,7 +88,7 @@ func (s *session) newInquiry(p *Policy) *policy.QueryCache {
 	sources := p.Sources
 	sources.Name = func(context.Context) (string, error) { return s.clientName() }
 	if s.tx != nil && s.tx.senderAuth != nil {
-		sources.SPF = func(ctx context.Context, _ *policy.Facts) (string, error) { return s.tx.senderAuth.SPF(ctx), nil }
+		sources.SPF = func(ctx context.Context, _ *policy.Input) (string, error) { return s.tx.senderAuth.SPF(ctx), nil }
 	}
 	return policy.NewQueryCache(s.tracedContext(), min(p.StageTime, reverseTimeout), &sources)
 }

@@ -20,7 +20,7 @@ func trusting(t *testing.T, network string) smtp.Policy {
 func TestUnexpectedProxyHeaderEndsTheConnection(t *testing.T) {
 	const version1 = "PROXY TCP4 203.0.113.9 127.0.0.1 4000 25\r\n"
 	const version2 = "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c\xcb\x00\x71\x09\x7f\x00\x00\x01\x0f\xa0\x00\x19"
-	failed := make(chan smtp.Refusal, 1)
+	failed := make(chan smtp.Rejection, 1)
 	listeners := []smtp.Listener{
 		{Name: "plain"}, {Name: "other", Proxy: "nobody"}, {Name: "tolerant", Own: smtp.ListenerOptions{BareLF: "loopback"}},
 		{Name: "implicit", TLS: smtp.TLSImplicit}, {Name: "pausing"}, {Name: "listed", Proxy: "loopback"},
@@ -31,7 +31,7 @@ func TestUnexpectedProxyHeaderEndsTheConnection(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
 		o.Listeners = listeners
-		o.Failed = func(r smtp.Refusal) { failed <- r }
+		o.Failed = func(r smtp.Rejection) { failed <- r }
 		pause, _ := o.Policy.Env.Template(`${client.listener == "pausing" ? "30s" : ""}`)
 		o.Policy.Connect = smtp.Rules{{Name: "pause", Effects: rules.Effects{Delay: pause}}}
 	})

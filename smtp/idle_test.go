@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/intake"
 	"quorumta/smtp"

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-
-	"quorumta/smtp/caller"
 )
 
 // Connect opens an in-process connection to a listener, as if peer had connected to its Unix socket, and
 // returns the client's end. It fails if the server would reject the connection.
-func (s *Server) Connect(listener string, peer caller.AuthenticatedConn) (net.Conn, error) {
+func (s *Server) Connect(listener string, peer AuthenticatedConn) (net.Conn, error) {
 	for _, k := range *s.sockets.Load() {
 		p := k.port.Load()
 		if p.Name != listener {

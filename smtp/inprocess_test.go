@@ -3,13 +3,13 @@ package smtp_test
 import (
 	"testing"
 
-	"quorumta/smtp/caller"
+	"quorumta/smtp"
 )
 
 // A draining server refuses in-process connections.
 func TestInProcessConnectionUsesCallerAccount(t *testing.T) {
 	h := open(t, nil)
-	conn, err := h.server.Connect("mx", caller.AuthenticatedConn{Account: caller.Name(4294967294)})
+	conn, err := h.server.Connect("mx", smtp.AuthenticatedConn{Account: smtp.AccountName(4294967294)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,13 +21,13 @@ func TestInProcessConnectionUsesCallerAccount(t *testing.T) {
 		t.Errorf("Client = %+v, want login 4294967294 on listener mx", a.Client)
 	}
 	c.command("QUIT", "221")
-	if _, err := h.server.Connect("other", caller.AuthenticatedConn{}); err == nil {
+	if _, err := h.server.Connect("other", smtp.AuthenticatedConn{}); err == nil {
 		t.Error("Connect() to an unknown listener succeeded, want an error")
 	}
 	if err := h.server.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.server.Connect("mx", caller.AuthenticatedConn{}); err == nil {
+	if _, err := h.server.Connect("mx", smtp.AuthenticatedConn{}); err == nil {
 		t.Error("Connect() to a draining server succeeded, want an error")
 	}
 }

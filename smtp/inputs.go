@@ -6,12 +6,11 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/system/excerpt"
+	"quorumta/internal/textutil"
 	"quorumta/mail"
-	fields "quorumta/mail/header"
-	"quorumta/smtp/watch"
+	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/smtp/wire"
 )
 
@@ -19,33 +18,33 @@ import (
 
 // Input names. They are stored and must not change.
 const (
-	inSize      = "size"      // content size, if it was received completely
-	inExceeded  = "over"      // the limit that the content exceeded; its full size is unknown
-	inAnnounced = "announced" // SIZE
-	inTo        = "to"        // the accepted recipients as given by the client, one per line, if they were rewritten
-	inAccepted  = "taken"     // number of recipients accepted before a rejected one
-	inRejected  = "rejected"  // number of recipients rejected before a rejected one
-	inNumber    = "tx"        // number of a transaction that has several records
-	inName      = "name"      // the client's name was looked up; "" if the record contains it
-	inTLS       = "tls"       // whether TLS was used; a rejection has no field for it
-	inUTF8      = "utf8"      // SMTPUTF8
-	inAuthors   = "authors"   // the From headers
-	inAuthor    = "a"         // the only From address is the envelope sender that the client gave
-	inLogin     = "login"     // how the client authenticated
-	inVerdict   = "verdict"   // a filter's name, verdict and reply, one per line
-	inField     = "h:"        // prefix of a header name; "" if absent, otherwise ":" and the value
-	inFilter    = "f:"        // prefix of a filter name; the score, a space and the finding
+	inputSize              = "size"      // content size, if it was received completely
+	inputExceededLimit     = "over"      // the limit that the content exceeded; its full size is unknown
+	inputAnnouncedSize     = "announced" // SIZE
+	inputTo                = "to"        // the accepted recipients as given by the client, one per line, if they were rewritten
+	inputAcceptedCount     = "taken"     // number of recipients accepted before a rejected one
+	inputRejectedCount     = "rejected"  // number of recipients rejected before a rejected one
+	inputTransactionNumber = "tx"        // number of a transaction that has several records
+	inputClientName        = "name"      // the client's name was looked up; "" if the record contains it
+	inputTLS               = "tls"       // whether TLS was used; a rejection has no field for it
+	inputUTF8              = "utf8"      // SMTPUTF8
+	inputAuthors           = "authors"   // the From headers
+	inputAuthorIsSender    = "a"         // the only From address is the envelope sender that the client gave
+	inputLogin             = "login"     // how the client authenticated
+	inputVerdict           = "verdict"   // a filter's name, verdict and reply, one per line
+	inputFieldPrefix       = "h:"        // prefix of a header name; "" if absent, otherwise ":" and the value
+	inputFilterPrefix      = "f:"        // prefix of a filter name; the score, a space and the finding
 )
 
-// How many of the first and last lookup results of a transaction are stored: rejectionLookups with each rejected
+// How many of the first and last lookup results of a transaction are stored: maxRejectionLookups with each rejected
 // recipient, maxLookups otherwise.
 const (
-	rejectionLookups = 6
-	maxLookups       = 50
+	maxRejectionLookups = 6
+	maxLookups          = 50
 )
 
-// recording collects the inputs of a transaction in progress.
-type recording struct {
+// inputRecording collects the inputs of a transaction in progress.
+type inputRecording struct {
 	// givenRecipients holds the accepted recipients as the client gave them.
 	givenRecipients []mail.Address
 	// rcptCommands counts the RCPT commands, accepted or not.
@@ -53,16 +52,16 @@ type recording struct {
 	// checkedSender is the sender that the recipient rules see.
 	checkedSender mail.Address
 	// contentInputs holds the inputs from the header and from filters.
-	contentInputs policy.Inputs
+	contentInputs policy.RecordedInput
 	// author is the input for the From header as it arrived. It is used unless noted has one.
-	author policy.Inputs
+	author policy.RecordedInput
 	// subject and head are the subject and the header as they arrived, if Policy.Subjects needs them.
 	subject string
 	head    []byte
 	// readSubject is message.subject, if a rule has read it and it may be private.
-	readSubject *excerpt.Source
+	readSubject *textutil.ExcerptSource
 	// scanner scans the header, if Policy.Subjects needs it.
-	scanner *watch.Header
+	scanner *HeaderScanner
 	// whole is set once all content, of size bytes, has been received.
 	whole bool
 	size  int64
@@ -76,44 +75,44 @@ type recording struct {
 }
 
 // collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction.
-func (s *session) collectInputs(lookups int) policy.Inputs {
+func (s *session) collectInputs(lookups int) policy.RecordedInput {
 	in := s.state.inputs
 	t := s.tx
 	if s.certificate != "" {
 		in = in.With(policy.InputCertificate, s.certificate)
 	}
 	if s.nameResolved {
-		in = in.With(inName, "")
+		in = in.With(inputClientName, "")
 	}
 	if logins := s.port.policy().Logins; logins != nil && s.client.Login != "" {
 		if origin := logins.LoginOrigin(s.port.Logins, s.client.Login); origin != "" {
-			in = in.With(inLogin, origin)
+			in = in.With(inputLogin, origin)
 		}
 	}
 	if t == nil {
 		return in
 	}
 	in = t.lookups.AddResults(in.And(t.recorded.contentInputs), lookups)
-	if _, recorded := t.recorded.contentInputs.Get(inAuthors); !recorded && len(in)+len(t.recorded.author) < policy.MaxInputs {
+	if _, recorded := t.recorded.contentInputs.Get(inputAuthors); !recorded && len(in)+len(t.recorded.author) < policy.MaxRecordedInputBytes {
 		in = in.And(t.recorded.author)
 	}
 	if t.recorded.whole {
-		in = in.WithAll(inSize, strconv.FormatInt(t.recorded.size, 10))
+		in = in.WithAll(inputSize, strconv.FormatInt(t.recorded.size, 10))
 	}
 	if t.declaredSize > 0 {
-		in = in.WithAll(inAnnounced, strconv.FormatInt(t.declaredSize, 10))
+		in = in.WithAll(inputAnnouncedSize, strconv.FormatInt(t.declaredSize, 10))
 	}
 	if t.recorded.number > 0 {
-		in = in.WithAll(inNumber, strconv.FormatUint(t.recorded.number, 36))
+		in = in.WithAll(inputTransactionNumber, strconv.FormatUint(t.recorded.number, 36))
 	}
 	if t.envelope.UTF8 {
-		in = in.WithAll(inUTF8, "")
+		in = in.WithAll(inputUTF8, "")
 	}
 	return in
 }
 
 // acceptedInputs returns the inputs to store with an accepted message.
-func (s *session) acceptedInputs(t *transaction, withSubject bool) policy.Inputs {
+func (s *session) acceptedInputs(t *transaction, withSubject bool) policy.RecordedInput {
 	in := s.collectInputs(maxLookups)
 	if !withSubject {
 		in = in.Without(subjectInputs...)
@@ -129,7 +128,7 @@ func (s *session) acceptedInputs(t *transaction, withSubject bool) policy.Inputs
 
 // withGivenRecipients adds the recipients as the client gave them, unless they equal the first recorded
 // recipients of the envelope.
-func (t *transaction) withGivenRecipients(in policy.Inputs, recorded int) policy.Inputs {
+func (t *transaction) withGivenRecipients(in policy.RecordedInput, recorded int) policy.RecordedInput {
 	same := func(a mail.Address, r mail.Recipient) bool { return a == r.Address }
 	if slices.EqualFunc(t.recorded.givenRecipients, t.envelope.Recipients[:min(recorded, len(t.envelope.Recipients))], same) {
 		return in
@@ -138,19 +137,19 @@ func (t *transaction) withGivenRecipients(in policy.Inputs, recorded int) policy
 	for i, a := range t.recorded.givenRecipients {
 		lines[i] = a.String()
 	}
-	return in.WithAll(inTo, strings.Join(lines, "\n"))
+	return in.WithAll(inputTo, strings.Join(lines, "\n"))
 }
 
 // refusedInputs returns the inputs to store with a rejection. It returns none if no configuration could change
 // the reply.
-func (s *session) refusedInputs(rejected *wire.Refusal, rule string) policy.Inputs {
+func (s *session) refusedInputs(rejected *wire.Rejection, rule string) policy.RecordedInput {
 	code, _, _ := strings.Cut(rejected.Reply, " ")
 	switch {
 	case slices.Contains([]string{"ehlo", "auth", "tls", "session"}, rejected.Stage), rule == suppressionRule:
 		return ""
 	case rule == "" && slices.Contains([]string{"421", "500", "501", "530", "555"}, code): // session or syntax errors
 		return ""
-	case strings.HasSuffix(rejected.Reply, unavailable.reply().Message), strings.HasSuffix(rejected.Reply, diskFull.reply().Message):
+	case strings.HasSuffix(rejected.Reply, rejectUnavailable.reply().Message), strings.HasSuffix(rejected.Reply, rejectDiskFull.reply().Message):
 		return ""
 	}
 	t := s.tx
@@ -159,29 +158,29 @@ func (s *session) refusedInputs(rejected *wire.Refusal, rule string) policy.Inpu
 	}
 	lookups := maxLookups
 	if rejected.Stage == "rcpt" {
-		lookups = rejectionLookups
+		lookups = maxRejectionLookups
 	}
-	in := s.collectInputs(lookups).WithAll(inTLS, strconv.FormatBool(s.client.TLS != ""))
+	in := s.collectInputs(lookups).WithAll(inputTLS, strconv.FormatBool(s.client.TLS != ""))
 	if t == nil {
 		if rejected.Size > 0 {
-			in = in.WithAll(inAnnounced, strconv.FormatInt(rejected.Size, 10))
+			in = in.WithAll(inputAnnouncedSize, strconv.FormatInt(rejected.Size, 10))
 		}
 		return in
 	}
 	switch rejected.Stage {
 	case "rcpt":
 		if n := len(t.recorded.givenRecipients); n > 0 {
-			in = in.WithAll(inAccepted, strconv.Itoa(n))
+			in = in.WithAll(inputAcceptedCount, strconv.Itoa(n))
 		}
 		if n := t.recorded.rcptCommands - len(t.recorded.givenRecipients) - 1; n > 0 {
-			in = in.WithAll(inRejected, strconv.Itoa(n))
+			in = in.WithAll(inputRejectedCount, strconv.Itoa(n))
 		}
 	case "data":
 		if !s.recordsSubject(t) {
 			in = in.Without(subjectInputs...)
 		}
 		if rejected.Size > 0 {
-			in = in.WithAll(inExceeded, strconv.FormatInt(rejected.Size, 10))
+			in = in.WithAll(inputExceededLimit, strconv.FormatInt(rejected.Size, 10))
 		}
 		in = t.withGivenRecipients(in, loggedRecipients)
 	}
@@ -214,18 +213,18 @@ func (t *transaction) recordAuthor(head []byte) {
 	sender := t.originalSender.String()
 	name, bracketed := strings.CutSuffix(value, "<"+sender+">")
 	if count == 1 && sender != "" && (value == sender || (bracketed && !strings.ContainsAny(name, ",<@(:;\\") && strings.Count(name, `"`)%2 == 0)) {
-		t.recorded.author = inAuthor + "="
+		t.recorded.author = inputAuthorIsSender + "="
 	} else {
-		t.recorded.author = policy.Inputs("").With(inAuthors, string(from))
+		t.recorded.author = policy.RecordedInput("").With(inputAuthors, string(from))
 	}
 }
 
 // recordHeaderInputs records the header fields that the configuration reads.
-func (s *session) recordHeaderInputs(t *transaction, m *Mail) {
+func (s *session) recordHeaderInputs(t *transaction, m *StageInput) {
 	stored := t.policy.Looks.Kept
 	mayDiffer := s.submission != nil || len(t.filters) > 0 // from what recordAuthor saw
-	if (mayDiffer || (s.client.Login != "" && len(s.port.Logins) > 0)) && !slices.Contains(stored, policy.Authors) {
-		stored = append(slices.Clip(stored), policy.Authors)
+	if (mayDiffer || (s.client.Login != "" && len(s.port.Logins) > 0)) && !slices.Contains(stored, policy.InputAuthors) {
+		stored = append(slices.Clip(stored), policy.InputAuthors)
 	}
 	if len(stored) == 0 {
 		return
@@ -235,15 +234,15 @@ func (s *session) recordHeaderInputs(t *transaction, m *Mail) {
 		return // a replay will report them as unknown
 	}
 	for _, name := range stored {
-		if name == policy.Authors {
-			t.recorded.contentInputs = t.recorded.contentInputs.With(inAuthors, string(fields.Header(h.All("From")).Bytes()))
+		if name == policy.InputAuthors {
+			t.recorded.contentInputs = t.recorded.contentInputs.With(inputAuthors, string(header.Header(h.All("From")).Bytes()))
 			continue
 		}
-		text, present := fields.ValuesByName(fields.Header(h.All(name)).Bytes())[name]
+		text, present := header.ValuesByName(header.Header(h.All(name)).Bytes())[name]
 		if present {
 			text = ":" + text
 		}
-		t.recorded.contentInputs = t.recorded.contentInputs.With(inField+name, text)
+		t.recorded.contentInputs = t.recorded.contentInputs.With(inputFieldPrefix+name, text)
 	}
 }
 
@@ -255,10 +254,10 @@ func (s *session) recordFilterInputs(t *transaction, found *filter.Findings) {
 	}
 	for _, applied := range t.filters {
 		if f, responded := found.By[applied.Name]; responded {
-			t.recorded.contentInputs = t.recorded.contentInputs.With(inFilter+applied.Name, strconv.FormatFloat(f.Score, 'g', -1, 64)+" "+f.Found)
+			t.recorded.contentInputs = t.recorded.contentInputs.With(inputFilterPrefix+applied.Name, strconv.FormatFloat(f.Score, 'g', -1, 64)+" "+f.Found)
 		}
 	}
 	if d := &found.All.Decision; d.Do != "" {
-		t.recorded.contentInputs = t.recorded.contentInputs.WithAll(inVerdict, d.Rule+"\n"+string(d.Do)+"\n"+s.redactSubject(d.Reply.String()))
+		t.recorded.contentInputs = t.recorded.contentInputs.WithAll(inputVerdict, d.Rule+"\n"+string(d.Do)+"\n"+s.redactSubject(d.Reply.String()))
 	}
 }

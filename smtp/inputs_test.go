@@ -3,8 +3,8 @@ package smtp
 import (
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // The From header is recorded as a flag if it names only the envelope sender, and otherwise in full.
@@ -19,9 +19,9 @@ func TestAuthorIsRecorded(t *testing.T) {
 	} {
 		tx := &transaction{originalSender: mail.Address{Local: "ann", Domain: "corp.example"}}
 		tx.recordAuthor([]byte("Subject: x\r\n From: c@corp.example\r\n" + header + "To: d@corp.example\r\n\r\nFrom: e@corp.example\r\n"))
-		want := policy.Inputs("").With(inAuthors, header)
+		want := policy.RecordedInput("").With(inputAuthors, header)
 		if same {
-			want = policy.Inputs("").With(inAuthor, "")
+			want = policy.RecordedInput("").With(inputAuthorIsSender, "")
 		}
 		if tx.recorded.author != want {
 			t.Errorf("recordAuthor() with %q recorded %q, want %q", header, tx.recorded.author, want)

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
+	"quorumta/policy"
 	"quorumta/queue/intake"
 	"quorumta/smtp/rules"
 )
@@ -21,7 +21,7 @@ type Routers interface {
 	Journals() bool
 	// Preview returns the addresses that the recipient in f expands to, and the archives that routers name on
 	// the way. An error is a temporary failure.
-	Preview(ctx context.Context, f *policy.Facts) (members, archives []mail.Address, err error)
+	Preview(ctx context.Context, f *policy.Input) (members, archives []mail.Address, err error)
 }
 
 // routerHeaderLimit is the number of header bytes that router conditions can see.
@@ -38,7 +38,7 @@ func (s *session) buildJournalReport(t *transaction, x *intake.Submission, uploa
 		return nil, nil
 	}
 	defer s.cancelOnDisconnect(t)()
-	m := &Mail{upload: upload, ctx: t.trace.ctx, edits: edits}
+	m := &StageInput{upload: upload, ctx: t.trace.ctx, edits: edits}
 	members, err := s.previewRouting(t, routers, m)
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (s *session) buildJournalReport(t *transaction, x *intake.Submission, uploa
 	}
 	// If the header is too long to parse, the report does not distinguish To and Cc.
 	r.header, err = m.Header()
-	if err != nil && !errors.Is(err, fields.ErrTooLong) {
+	if err != nil && !errors.Is(err, header.ErrTooLong) {
 		return nil, err
 	}
 	return r.build(), nil
@@ -61,7 +61,7 @@ func (s *session) buildJournalReport(t *transaction, x *intake.Submission, uploa
 
 // previewRouting previews the routing of every recipient and adds the routers' archives to the transaction. It
 // returns each recipient's expansion, which is empty if unknown.
-func (s *session) previewRouting(t *transaction, routers Routers, m *Mail) ([][]mail.Address, error) {
+func (s *session) previewRouting(t *transaction, routers Routers, m *StageInput) ([][]mail.Address, error) {
 	members := make([][]mail.Address, len(t.envelope.Recipients))
 	if routers == nil {
 		return members, nil
@@ -74,7 +74,7 @@ func (s *session) previewRouting(t *transaction, routers Routers, m *Mail) ([][]
 			return nil, err
 		}
 		text, err := io.ReadAll(io.LimitReader(content, routerHeaderLimit))
-		return fields.ValuesByName(text), err
+		return header.ValuesByName(text), err
 	})
 	msg := rules.Message{Treatments: t.actions.List}
 	for i, r := range t.envelope.Recipients {

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 )
@@ -22,7 +22,7 @@ type aliases struct{ journals bool }
 
 func (a aliases) Journals() bool { return a.journals }
 
-func (a aliases) Preview(_ context.Context, f *policy.Facts) (members, archives []mail.Address, err error) {
+func (a aliases) Preview(_ context.Context, f *policy.Input) (members, archives []mail.Address, err error) {
 	switch f.Rcpt.Local {
 	case "sales":
 		members = []mail.Address{{Local: "carl", Domain: "example.org"}, {Local: "dora", Domain: "example.org"}}

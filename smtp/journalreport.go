@@ -10,16 +10,14 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/system/mimeparts"
 	"quorumta/mail"
-	"quorumta/mail/encoded"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
 	"quorumta/queue/intake"
 )
 
-// journalLine is the number of bytes of a subject or Message-ID that a journal report quotes. They must fit on
+// maxJournalLineBytes is the number of bytes of a subject or Message-ID that a journal report quotes. They must fit on
 // one line.
-const journalLine = 900
+const maxJournalLineBytes = 900
 
 // journalReport builds a journal report in Exchange's format ([MS-XJRNL], section 2): a multipart/mixed
 // message with an X-MS-Journal-Report header, the envelope as text, and the original as message/rfc822.
@@ -37,7 +35,7 @@ type journalReport struct {
 	archives   []mail.Address
 
 	message *intake.Submission
-	header  fields.Header
+	header  header.Header
 	// members holds the expansion of each recipient.
 	members [][]mail.Address
 	// submitted is set if the message comes from its author, so that the envelope has all of its recipients.
@@ -66,7 +64,7 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 	boundary := "=_" + rand.Text()
 	id := "<" + string(report) + "@" + r.hostname + ">"
 	date := r.at.UTC().Format("Mon, 2 Jan 2006 15:04:05 -0700")
-	subject := sanitizeLine(encoded.Words(cmp.Or(r.header.Get("Subject").Text(), r.message.Subject)))
+	subject := sanitizeLine(header.DecodeWords(cmp.Or(r.header.Get("Subject").Text(), r.message.Subject)))
 	var to []string
 	for _, archive := range e.Recipients {
 		to = append(to, "<"+archive.Address.String()+">")
@@ -88,10 +86,10 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 		{"Content-Type", `multipart/mixed; boundary="` + boundary + `"`},
 		{"Content-Transfer-Encoding", encoding},
 	} {
-		b.WriteString(string(fields.Folded(f[0], f[1])))
+		b.WriteString(string(header.NewFoldedField(f[0], f[1])))
 	}
 	b.WriteString("X-MS-Journal-Report:\r\n")
-	parts := mimeparts.Writer{Out: &b, Boundary: boundary}
+	parts := mail.MultipartWriter{Out: &b, Boundary: boundary}
 	writeTextPart(parts, r.envelopePart(subject, message))
 	parts.Part("message/rfc822", "Content-Transfer-Encoding: "+encoding)
 	return intake.Frame{HeaderID: id, Before: b.Bytes(), After: parts.End()}
@@ -99,7 +97,7 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 
 // writeTextPart writes a text/plain part. It encodes only 8-bit text, because some archives do not decode the
 // part.
-func writeTextPart(parts mimeparts.Writer, text []byte) {
+func writeTextPart(parts mail.MultipartWriter, text []byte) {
 	if !hasEightBit(text) {
 		parts.Part("text/plain; charset=us-ascii", "Content-Transfer-Encoding: 7bit")
 		parts.Out.Write(text)
@@ -154,7 +152,7 @@ func (r *journalReport) recipientHeaders() map[string]string {
 	for _, name := range []string{"Bcc", "Cc", "To"} { // later names take precedence
 		for _, f := range r.header.All(name) {
 			value := f.Value()
-			for _, m := range fields.Mailboxes(value) {
+			for _, m := range header.Mailboxes(value) {
 				if a, err := mail.ParseAddress(m.Address(value)); err == nil {
 					found[a.Key()] = name
 				}
@@ -167,6 +165,6 @@ func (r *journalReport) recipientHeaders() map[string]string {
 // sanitizeLine truncates untrusted text and makes it printable, so that it cannot start another line of the
 // envelope part.
 func sanitizeLine(text string) string {
-	text = mail.Printable(text[:min(len(text), 2*journalLine)])
-	return strings.ToValidUTF8(text[:min(len(text), journalLine)], "")
+	text = mail.Printable(text[:min(len(text), 2*maxJournalLineBytes)])
+	return strings.ToValidUTF8(text[:min(len(text), maxJournalLineBytes)], "")
 }

@@ -12,11 +12,9 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/system/stack"
-	"quorumta/internal/system/transcript"
-	"quorumta/smtp/caller"
+	"quorumta/internal/goroutine"
 	"quorumta/smtp/wire"
-	"quorumta/smtp/wire/parameter"
+	"quorumta/telemetry/transcript"
 )
 
 const (
@@ -31,8 +29,8 @@ const (
 // localHoldLimit is how long local programs may hold back their mail, as "sendmail -odq" does.
 const localHoldLimit = time.Hour
 
-// port serves connections with one version of a Listener's settings.
-type port struct {
+// endpoint serves connections with one version of a Listener's settings.
+type endpoint struct {
 	Listener
 	*listenerState
 	server *Server
@@ -41,7 +39,7 @@ type port struct {
 }
 
 // applyLimits rebuilds the wire options that new connections use.
-func (p *port) applyLimits(l *Limits) {
+func (p *endpoint) applyLimits(l *Limits) {
 	s := p.server
 	o := &wire.Options{
 		Hostname:      s.o.Hostname,
@@ -74,8 +72,8 @@ func (p *port) applyLimits(l *Limits) {
 }
 
 // serve runs a connection that acquireSlot has admitted.
-func (p *port) serve(conn net.Conn) {
-	stack.Reserve()
+func (p *endpoint) serve(conn net.Conn) {
+	goroutine.GrowStack()
 	defer p.server.releaseSlot()
 	if c, done := p.openConnection(conn); c != nil {
 		defer done()
@@ -85,7 +83,7 @@ func (p *port) serve(conn net.Conn) {
 
 // backOffIfTemporary reports whether an accept error is temporary, such as a lack of file descriptors, and
 // pauses if it is.
-func (p *port) backOffIfTemporary(err error) bool {
+func (p *endpoint) backOffIfTemporary(err error) bool {
 	var temporary interface{ Temporary() bool }
 	if !errors.As(err, &temporary) || !temporary.Temporary() {
 		return false
@@ -101,7 +99,7 @@ func (p *port) backOffIfTemporary(err error) bool {
 // rejectConnection sends 421 to a connection that will not be served. On a plaintext connection this does not
 // block. If a TLS handshake or PROXY header must come first, one of a limited number of goroutines does it, or
 // the connection is just closed.
-func (p *port) rejectConnection(conn net.Conn, cause error, headerRead bool) {
+func (p *endpoint) rejectConnection(conn net.Conn, cause error, headerRead bool) {
 	p.server.metrics.Connection(p.Name, resultLabel(cause))
 	if p.TLS != TLSImplicit && (headerRead || p.Proxy == "") {
 		p.sendConnectionRejection(conn, cause)
@@ -119,7 +117,7 @@ func (p *port) rejectConnection(conn net.Conn, cause error, headerRead bool) {
 
 // handshakeAndReject reads the PROXY header and sets up TLS, if the listener needs them, and then rejects the
 // connection.
-func (p *port) handshakeAndReject(conn net.Conn, cause error, headerRead bool) {
+func (p *endpoint) handshakeAndReject(conn net.Conn, cause error, headerRead bool) {
 	ctx, cancel := context.WithTimeout(p.server.abortCtx, rejectTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
@@ -139,22 +137,22 @@ func (p *port) handshakeAndReject(conn net.Conn, cause error, headerRead bool) {
 
 // sendConnectionRejection sends 421 and closes the connection. The enhanced code distinguishes server overload
 // from a connection limit (RFC 3463, section 3).
-func (p *port) sendConnectionRejection(conn net.Conn, cause error) {
+func (p *endpoint) sendConnectionRejection(conn net.Conn, cause error) {
 	code := gosmtp.EnhancedCode{4, 7, 0}
 	if cause == errDraining || cause == errLowMemory || cause == errOverloaded {
 		code = gosmtp.EnhancedCode{4, 3, 2}
 	}
 	p.reportRejectedConnection(conn, code, cause)
-	wire.Refuse(conn, code, cause.Error(), rejectTimeout)
+	wire.RejectConnection(conn, code, cause.Error(), rejectTimeout)
 }
 
 // openConnection identifies and registers a client. It returns the connection to serve and a cleanup function,
 // or nils if it rejected the client. It is separate from serve so that its stack frame does not last as long
 // as the connection.
-func (p *port) openConnection(transport net.Conn) (c *wire.Conn, done func()) {
+func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()) {
 	conn, err := p.readProxyHeader(transport)
 	if err != nil {
-		if !errors.Is(err, caller.ErrHealthCheck) {
+		if !errors.Is(err, errHealthCheck) {
 			p.server.metrics.Connection(p.Name, resultLabel(err))
 			p.reportMissingProxyHeader(conn)
 			p.server.o.Log.Warn("missing or invalid PROXY header from a load balancer", "listener", p.Name, "client", conn.RemoteAddr().String(), "error", err)
@@ -162,12 +160,12 @@ func (p *port) openConnection(transport net.Conn) (c *wire.Conn, done func()) {
 		_ = conn.Close()
 		return nil, nil
 	}
-	addr := caller.Addr(conn)
+	addr := clientAddr(conn)
 	stream := conn
 	if p.TLS == TLSImplicit {
-		stream = wire.Secure(conn, p.Config)
+		stream = wire.WrapTLS(conn, p.Config)
 	}
-	v := &connState{addr: addr, app: caller.ApplicationOf(conn), account: caller.Account(conn), transport: transport}
+	v := &connState{addr: addr, app: apiClientOf(conn), account: peerAccount(conn), transport: transport}
 	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		v.port = uint16(tcp.Port)
 	}
@@ -177,7 +175,7 @@ func (p *port) openConnection(transport net.Conn) (c *wire.Conn, done func()) {
 	ctx := transcript.NewContext(withConnState(p.server.abortCtx, v), p.openTranscript(addr))
 	c = wire.NewConn(ctx, stream, p.wire.Load())
 	c.Identify(v.account)
-	if state := caller.BalancerTLS(conn); state != nil {
+	if state := proxyTLSState(conn); state != nil {
 		c.AssumeTLS(state)
 	}
 	if v.app != nil && v.app.TLS != nil {
@@ -211,8 +209,8 @@ func (p *port) openConnection(transport net.Conn) (c *wire.Conn, done func()) {
 }
 
 // admitClient counts a connection against the limit for its client, and returns the key for unregisterClient.
-func (p *port) admitClient(c *wire.Conn, v *connState) (caller.Caller, error) {
-	client := caller.Caller{Net: caller.Net(v.addr), Account: v.account}
+func (p *endpoint) admitClient(c *wire.Conn, v *connState) (clientKey, error) {
+	client := clientKey{Net: clientPrefix(v.addr), Account: v.account}
 	if p.Own.PerClient > 0 {
 		client.Port = p.Name
 		return client, p.server.registerClient(c, client, p.Own.PerClient)
@@ -226,35 +224,35 @@ func (p *port) admitClient(c *wire.Conn, v *connState) (caller.Caller, error) {
 }
 
 // isInNetwork reports whether a client is in the named network. No client is in the network "".
-func (p *port) isInNetwork(client netip.Addr, name string) bool {
+func (p *endpoint) isInNetwork(client netip.Addr, name string) bool {
 	return name != "" && p.policy().Env.In(client, name)
 }
 
 // openTranscript returns the transcript of a new connection from addr.
-func (p *port) openTranscript(addr netip.Addr) *transcript.Session {
+func (p *endpoint) openTranscript(addr netip.Addr) *transcript.Session {
 	return p.server.o.Transcripts.Open(transcript.Peer{Addr: netip.AddrPortFrom(addr, 0), Listener: p.Name})
 }
 
 // readProxyHeader reads the PROXY header if conn comes from a trusted load balancer. It returns a usable
 // connection even on error.
-func (p *port) readProxyHeader(conn net.Conn) (net.Conn, error) {
-	if p.Proxy == "" || !p.policy().Env.In(caller.Addr(conn), p.Proxy) {
+func (p *endpoint) readProxyHeader(conn net.Conn) (net.Conn, error) {
+	if p.Proxy == "" || !p.policy().Env.In(clientAddr(conn), p.Proxy) {
 		return conn, nil
 	}
 	stop := context.AfterFunc(p.server.abortCtx, func() { _ = conn.Close() })
 	defer stop()
-	return caller.BehindBalancer(conn)
+	return ReadProxyHeader(conn)
 }
 
-// ClientOf returns the client's address from the context that is passed to Logins, or the zero Addr if it has
+// ClientAddr returns the client's address from the context that is passed to Logins, or the zero Addr if it has
 // none.
-func ClientOf(ctx context.Context) netip.Addr { return connStateFrom(ctx).addr }
+func ClientAddr(ctx context.Context) netip.Addr { return connStateFrom(ctx).addr }
 
 // offers returns the client-specific ESMTP extensions for the connection that ctx belongs to.
-func (p *port) offers(ctx context.Context) parameter.Offers {
+func (p *endpoint) offers(ctx context.Context) wire.Offers {
 	addr := connStateFrom(ctx).addr
 	env := p.policy().Env
-	o := parameter.Offers{Private: p.commandSettings(connStateFrom(ctx)).Extension(), RetryToken: p.Own.Once != deduplicateOff}
+	o := wire.Offers{Private: p.commandSettings(connStateFrom(ctx)).Extension(), RetryToken: p.Own.Once != deduplicateOff}
 	for keyword, net := range p.Extensions {
 		if !env.In(addr, net) {
 			o.Withheld = append(o.Withheld, keyword)
@@ -274,7 +272,7 @@ func (p *port) offers(ctx context.Context) parameter.Offers {
 }
 
 // NewSession implements wire.Backend.
-func (p *port) NewSession(c *wire.Conn) (wire.Session, error) {
+func (p *endpoint) NewSession(c *wire.Conn) (wire.Session, error) {
 	v := connStateFrom(c.Context())
 	s := newSession(p, c, v)
 	s.submission = p.submissionRules(v.addr)

@@ -12,8 +12,7 @@ import (
 	"time"
 
 	"quorumta/mail"
-	fields "quorumta/mail/header"
-	"quorumta/smtp/caller"
+	"quorumta/mail/header"
 )
 
 // Logins authenticates clients and authorizes their sender addresses. It must be safe for concurrent use; a
@@ -52,7 +51,7 @@ var errNoLogins = errors.New("no authentication backend is configured")
 
 // checkPassword verifies credentials against the listener's backends. It returns the lowercase login, or "" if
 // they are wrong.
-func (p *port) checkPassword(ctx context.Context, name, password string) (string, error) {
+func (p *endpoint) checkPassword(ctx context.Context, name, password string) (string, error) {
 	known := p.policy().Logins
 	if known == nil {
 		p.server.o.Log.Error("AUTH is enabled but no logins are configured, so every login will fail", "listener", p.Name)
@@ -67,7 +66,7 @@ func (p *port) checkPassword(ctx context.Context, name, password string) (string
 
 // certificateName returns the name in the client's verified certificate (client.certificate), or "". The error
 // says why a presented certificate is not valid.
-func (p *port) certificateName(state *tls.ConnectionState) (string, error) {
+func (p *endpoint) certificateName(state *tls.ConnectionState) (string, error) {
 	if p.Config == nil {
 		return "", nil
 	}
@@ -75,18 +74,18 @@ func (p *port) certificateName(state *tls.ConnectionState) (string, error) {
 	if p.Clients != nil {
 		clientCAs = p.Clients()
 	}
-	return caller.VerifyCertificate(state, clientCAs, p.server.o.Now(), p.AllowServerAuth)
+	return verifyClientCertificate(state, clientCAs, p.server.o.Now(), p.AllowServerAuth)
 }
 
 // verifyCertificate is like certificateName, but logs the error, once per connection.
-func (p *port) verifyCertificate(state *tls.ConnectionState, v *connState) string {
+func (p *endpoint) verifyCertificate(state *tls.ConnectionState, v *connState) string {
 	name, err := p.certificateName(state)
 	if err == nil || v.certificateIgnored {
 		return name
 	}
 	v.certificateIgnored = true
 	reason := err.Error()
-	if errors.Is(err, caller.ErrPurpose) {
+	if errors.Is(err, errCertificatePurpose) {
 		reason += "; set tls.allow_server_auth to accept it"
 	}
 	presented := state.PeerCertificates[0]
@@ -96,7 +95,7 @@ func (p *port) verifyCertificate(state *tls.ConnectionState, v *connState) strin
 }
 
 // certificateLogin returns the login that the client's certificate entitles it to, or "".
-func (p *port) certificateLogin(state *tls.ConnectionState) string {
+func (p *endpoint) certificateLogin(state *tls.ConnectionState) string {
 	known := p.policy().Logins
 	name, _ := p.certificateName(state) // the session logs the error
 	if known == nil || name == "" {
@@ -137,7 +136,7 @@ func (s *session) checkLoginValid() error {
 	}
 	s.server.o.Log.Info("login is no longer valid; closing the session", "client", s.client.IP, "login", s.client.Login, "since", at)
 	s.server.metrics.Refused(s.conn.Context(), "login")
-	return authExpired.reply()
+	return rejectAuthExpired.reply()
 }
 
 // authorizeSender returns a rejection if the client's login may not use the envelope sender. The null sender
@@ -146,7 +145,7 @@ func (s *session) authorizeSender(from mail.Address) error {
 	if from.IsNull() {
 		return nil
 	}
-	if refused := s.authorizeAddresses(unauthorizedSender, from); refused != nil {
+	if refused := s.authorizeAddresses(rejectUnauthorizedSender, from); refused != nil {
 		s.server.metrics.Refused(s.conn.Context(), refused.reason)
 		return refused
 	}
@@ -179,22 +178,22 @@ func (s *session) authorizeAddresses(cause rejectCode, addresses ...mail.Address
 }
 
 // authorizeAuthors checks that an authenticated client may use the addresses in the From header.
-func (s *session) authorizeAuthors(m *Mail) error {
+func (s *session) authorizeAuthors(m *StageInput) error {
 	if s.client.Login == "" || len(s.port.Logins) == 0 {
 		return nil
 	}
 	h, err := m.Header()
 	switch {
-	case errors.Is(err, fields.ErrTooLong):
-		return longHeader.reply()
+	case errors.Is(err, header.ErrTooLong):
+		return rejectLongHeader.reply()
 	case err != nil:
 		return fmt.Errorf("cannot read the From header: %w", err)
 	}
 	list := fromAddresses(h)
 	if len(list) > maxAuthors {
-		return tooManyAuthors.reply()
+		return rejectTooManyAuthors.reply()
 	}
-	if refused := s.authorizeAddresses(unauthorizedAuthor, list...); refused != nil {
+	if refused := s.authorizeAddresses(rejectUnauthorizedAuthor, list...); refused != nil {
 		return refused
 	}
 	return nil
@@ -202,11 +201,11 @@ func (s *session) authorizeAuthors(m *Mail) error {
 
 // fromAddresses returns the distinct addresses in From, at most maxAuthors+1. The null Address stands for an
 // unparsable one.
-func fromAddresses(h fields.Header) []mail.Address {
+func fromAddresses(h header.Header) []mail.Address {
 	var list []mail.Address
 	for _, f := range h.All("From") {
 		value := f.Value()
-		found := fields.Mailboxes(value)
+		found := header.Mailboxes(value)
 		if len(found) == 0 {
 			list = append(list, mail.Address{})
 		}
@@ -228,14 +227,14 @@ func fromAddresses(h fields.Header) []mail.Address {
 
 // firstAuthor returns the first parsable address in From. Failing that, it returns an Address with only a
 // domain, if one can be found.
-func firstAuthor(h fields.Header) mail.Address {
+func firstAuthor(h header.Header) mail.Address {
 	for _, a := range fromAddresses(h) {
 		if a.Domain != "" {
 			return a
 		}
 	}
 	for _, f := range h.All("From") {
-		for domain := range fields.Domains(f.Value()) {
+		for domain := range header.AuthorDomains(f.Value()) {
 			if domain != "" {
 				return mail.Address{Domain: domain}
 			}

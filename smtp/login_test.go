@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/test/certs"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/smtp"
 )
 
@@ -205,9 +205,9 @@ func TestSlowLoginBlocksNeitherOthersNorShutdown(t *testing.T) {
 }
 
 // clientCert returns a certificate with the fields of template that is valid for as long as ca.
-func clientCert(t *testing.T, ca *certs.Cert, template *x509.Certificate) tls.Certificate {
+func clientCert(t *testing.T, ca *testenv.Cert, template *x509.Certificate) tls.Certificate {
 	t.Helper()
-	return certs.New(t, certs.Spec{Issuer: ca, Edit: func(c *x509.Certificate) {
+	return testenv.NewCert(t, testenv.CertSpec{Issuer: ca, Edit: func(c *x509.Certificate) {
 		*c = *template
 		c.NotBefore = ca.Leaf.NotBefore
 		c.NotAfter = ca.Leaf.NotAfter
@@ -217,7 +217,7 @@ func clientCert(t *testing.T, ca *certs.Cert, template *x509.Certificate) tls.Ce
 // certified accepts mail based on the name in the client certificate.
 type certified struct{}
 
-func (certified) Decide(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+func (certified) Decide(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 	if name := m.Facts.Certificate; name != "" && name == m.Facts.Rcpt.Local {
 		return smtp.Decision{Decision: policy.Decision{Do: policy.Accept, Rule: "certified"}}, nil
 	}
@@ -225,7 +225,7 @@ func (certified) Decide(_ context.Context, m *smtp.Mail) (smtp.Decision, error) 
 }
 
 func TestClientCertificates(t *testing.T) {
-	ours, foreign := certs.NewCA(t), certs.NewCA(t)
+	ours, foreign := testenv.NewCA(t), testenv.NewCA(t)
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
 		o.TLS.ClientAuth = tls.RequestClientCert
@@ -234,7 +234,7 @@ func TestClientCertificates(t *testing.T) {
 		o.Policy.Rcpt = certified{}
 	})
 	for name, x := range map[string]struct {
-		by       *certs.Cert
+		by       *testenv.Cert
 		template x509.Certificate
 		want     string
 	}{
@@ -268,7 +268,7 @@ func TestClientCertificates(t *testing.T) {
 }
 
 func TestClientCertificateAuthenticates(t *testing.T) {
-	ours, config := certs.NewCA(t), serverTLS(t)
+	ours, config := testenv.NewCA(t), serverTLS(t)
 	config.ClientAuth = tls.RequestClientCert
 	config.ClientCAs = ours.Pool()
 	h := withLoginsOver(t, fakeLogins{}, config)
@@ -288,7 +288,7 @@ func TestClientCertificateAuthenticates(t *testing.T) {
 	if a := h.accepted(idOf(t, c.command("x\r\n.", "250"))); a.Client.Login != "ann@example.net" || a.Client.Protocol != "ESMTPSA" {
 		t.Errorf("Client = %+v, want ann@example.net with ESMTPSA", a.Client)
 	}
-	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{clientCert(t, certs.NewCA(t), &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
+	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{clientCert(t, testenv.NewCA(t), &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
 		c := h.dialTLS(other)
 		if output := c.command("EHLO x", "250"); strings.Contains(output, "EXTERNAL") {
 			t.Errorf("EHLO reply = %q, want no EXTERNAL", output)
@@ -355,9 +355,9 @@ func TestPerListenerOptionsApply(t *testing.T) {
 
 // The record of a failed login has the user name, but does not treat the client as logged in.
 func TestFailedLoginIsRecordedByName(t *testing.T) {
-	rejections := make(chan smtp.Refusal, 2)
+	rejections := make(chan smtp.Rejection, 2)
 	h := open(t, func(o *smtp.Options) {
-		o.TLS, o.Policy.Logins, o.Refused = serverTLS(t), fakeLogins{}, func(r smtp.Refusal) { rejections <- r }
+		o.TLS, o.Policy.Logins, o.Refused = serverTLS(t), fakeLogins{}, func(r smtp.Rejection) { rejections <- r }
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
 	})
 	c := h.dialTLS(&tls.Config{})

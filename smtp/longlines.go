@@ -8,12 +8,12 @@ import (
 	"quorumta/queue/event"
 )
 
-// maxSentLine is the maximum length of a line that a server must accept, including CRLF (RFC 5321, section
+// maxSentLineBytes is the maximum length of a line that a server must accept, including CRLF (RFC 5321, section
 // 4.5.3.1.6).
-const maxSentLine = 1000
+const maxSentLineBytes = 1000
 
-// longLineMarker adds event.LongLines to a transaction's rules if the content read through it has a line longer
-// than maxSentLine. Delivery then need not scan every message.
+// longLineMarker adds event.LongLinesMarker to a transaction's rules if the content read through it has a line longer
+// than maxSentLineBytes. Delivery then need not scan every message.
 type longLineMarker struct {
 	src    io.Reader
 	t      *transaction
@@ -35,20 +35,20 @@ func (m *longLineMarker) Read(p []byte) (int, error) {
 	n, err := m.src.Read(p)
 	if !m.found && m.findLongLine(p[:n]) {
 		m.found = true
-		m.t.rules = append(slices.Clip(m.t.rules), event.LongLines)
+		m.t.rules = append(slices.Clip(m.t.rules), event.LongLinesMarker)
 	}
 	return n, err
 }
 
-// findLongLine advances the column through p, and reports whether a line exceeds maxSentLine. It skips to the last
+// findLongLine advances the column through p, and reports whether a line exceeds maxSentLineBytes. It skips to the last
 // line ending within the limit, so that short lines are not examined one by one.
 func (m *longLineMarker) findLongLine(p []byte) bool {
 	for {
-		allowed := min(len(p), maxSentLine-m.column)
+		allowed := min(len(p), maxSentLineBytes-m.column)
 		end := bytes.LastIndexByte(p[:allowed], '\n')
 		if end < 0 {
 			m.column += len(p)
-			return m.column > maxSentLine
+			return m.column > maxSentLineBytes
 		}
 		m.column = 0
 		p = p[end+1:]

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
 // meters holds the server's metrics. It is safe for concurrent use.

@@ -10,18 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/policy/filter/filtertest"
-	"quorumta/internal/policy/filter/milter"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
+	"quorumta/policy/filter"
+	"quorumta/policy/filter/filtertest"
+	"quorumta/policy/filter/milter"
 	"quorumta/smtp"
 	"quorumta/smtp/smtptest"
 )
 
 // startLoggingMilter runs a milter that logs its commands, and returns its port and the log file.
 func startLoggingMilter(t *testing.T) (port, file string) {
-	python, port := testenv.Python(t, "python3-milter", "Milter"), strconv.Itoa(testenv.Port(t))
+	python, port := testenv.RequirePython(t, "python3-milter", "Milter"), strconv.Itoa(testenv.ReservePort(t))
 	file = filepath.Join(t.TempDir(), "steps")
 	filtertest.Run(t, python, "testdata/steps.py", port, file)
 	return port, file
@@ -69,7 +69,7 @@ func TestMilterStepsMatchPostfix(t *testing.T) {
 		return lines
 	}
 	port, file := startLoggingMilter(t)
-	them := smtptest.Postfix(t, "", "smtpd_milters = inet:127.0.0.1:"+port, "milter_default_action = tempfail")
+	them := smtptest.StartPostfix(t, "", "smtpd_milters = inet:127.0.0.1:"+port, "milter_default_action = tempfail")
 	want := replies(them.Address, file)
 	port, file = startLoggingMilter(t)
 	h := open(t, func(o *smtp.Options) {

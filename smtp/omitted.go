@@ -17,7 +17,7 @@ const (
 
 // omittedList holds the first recipients that a transaction has not queued, and counts the others.
 type omittedList struct {
-	listed []event.Omitted
+	listed []event.OmittedRecipient
 	more   uint32
 }
 
@@ -26,7 +26,7 @@ func (l *omittedList) add(address, rule, reply string) {
 	shorten := func(text string) string {
 		return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxOmittedBytes)], ""))
 	}
-	x := event.Omitted{Address: shorten(address), Rule: rule, Reply: shorten(reply)}
+	x := event.OmittedRecipient{Address: shorten(address), Rule: rule, Reply: shorten(reply)}
 	switch {
 	case slices.Contains(l.listed, x):
 	case len(l.listed) < maxOmitted:
@@ -38,7 +38,7 @@ func (l *omittedList) add(address, rule, reply string) {
 
 // noteRejection remembers a rejected recipient. One beyond the recipient limit follows in another transaction, and is
 // left out.
-func (t *transaction) noteRejection(r *Refusal) {
+func (t *transaction) noteRejection(r *Rejection) {
 	if r.Stage == stageRcpt && r.To[0] != "" && !strings.HasPrefix(r.Reply, "452 4.5.3") {
 		t.rejected.add(r.To[0], r.Rule, r.Reply)
 	}

@@ -17,18 +17,17 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
-	"quorumta/internal/mailflow"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/policy/rewrite"
-	"quorumta/internal/security/mailauth/authresults"
-	"quorumta/internal/security/mailauth/returnpath"
-	"quorumta/internal/system/transcript"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/filter"
+	"quorumta/policy/rewrite"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/smtp/rates"
+	"quorumta/security/authresults"
+	"quorumta/security/returnpath"
 	"quorumta/smtp/rules"
+	"quorumta/telemetry/mailflow"
+	"quorumta/telemetry/transcript"
 )
 
 // Options configures a Server. A zero field has a default only where its comment says so.
@@ -77,10 +76,10 @@ type Options struct {
 	// client gave them. It is called concurrently and must not block.
 	Accepted func(client event.Client, from, to mail.Address)
 	// Refused, if not nil, is called for each rejection. It is called concurrently and must not block.
-	Refused func(Refusal)
+	Refused func(Rejection)
 	// Failed is like Refused for a session that ended without its message, although no rejection explains that. The
 	// stage is tls or session, and Reply holds the cause.
-	Failed func(Refusal)
+	Failed func(Rejection)
 	// Discarded is like Refused for recipients that are dropped although the client gets 250 for their message.
 	Discarded func(Discard)
 	// Transcripts, if not nil, receives the dialogues that operators capture.
@@ -92,7 +91,7 @@ type Options struct {
 	// It is called concurrently and must not block.
 	Suppressed func(application string, to mail.Address) bool
 	// Activity, if not nil, is told what our own clients do, or all clients if Policy.Clients is nil.
-	Activity Activity
+	Activity ActivityObserver
 	// Flow, if not nil, receives the results from which alerts are derived.
 	Flow *mailflow.Record
 	// Now is the wall clock; nil means time.Now.
@@ -142,7 +141,7 @@ type Policy struct {
 	// Logins authenticates clients. It is required if a listener names backends.
 	Logins Logins
 	// Rates, if not nil, limits inbound mail.
-	Rates *rates.Table
+	Rates *rules.RateTable
 	// Subjects selects the mail whose subject is recorded outside its content; nil means all mail.
 	Subjects *policy.Condition
 }
@@ -159,7 +158,7 @@ type Inspection struct {
 	// Routers returns the current routers, for journal reports. If it is nil, reports list the envelope
 	// recipients and only rules can request one.
 	Routers func() Routers
-	// Kept lists the header fields stored with a message, by lowercase name or as policy.Authors.
+	// Kept lists the header fields stored with a message, by lowercase name or as policy.InputAuthors.
 	Kept []string
 }
 
@@ -339,7 +338,7 @@ func (o *Options) normalize() error {
 		o.Unready = func() bool { return false }
 	}
 	if o.Refused == nil {
-		o.Refused = func(Refusal) {}
+		o.Refused = func(Rejection) {}
 	}
 	if o.Now == nil {
 		o.Now = time.Now

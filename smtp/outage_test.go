@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 	"quorumta/smtp"
 )
 

@@ -7,7 +7,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/smtp/wire"
 )
 
@@ -25,7 +25,7 @@ const (
 // outageWait lets one of our own clients wait for the queue at one step of its session, since many of them never retry.
 // It implements intake.OutageWaiter. Only the connection's goroutine uses it, and must call finish.
 type outageWait struct {
-	port *port
+	port *endpoint
 	conn *wire.Conn
 	// stage is connect, mail or data.
 	stage string

@@ -14,8 +14,8 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/policy"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 	"quorumta/smtp/rules"
 )
 
@@ -26,7 +26,7 @@ type classification struct {
 }
 
 // isOwnConnection reports whether a client is ours before it has logged in or sent any mail.
-func (p *port) isOwnConnection(v *connState, certificate string) bool {
+func (p *endpoint) isOwnConnection(v *connState, certificate string) bool {
 	clients := p.policy().Clients
 	if v.app != nil || v.account != "" {
 		return true
@@ -35,7 +35,7 @@ func (p *port) isOwnConnection(v *connState, certificate string) bool {
 		return false
 	}
 	if v.class.clients != clients || v.class.certificate != certificate {
-		f := &policy.Facts{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: v.lookups}}
+		f := &policy.Input{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: v.lookups}}
 		v.class = classification{clients, certificate, clients.IsOwn(f)}
 	}
 	return v.class.own
@@ -43,7 +43,7 @@ func (p *port) isOwnConnection(v *connState, certificate string) bool {
 
 // isOwnAfterLookups is like isOwnConnection, but looks up the client's name and queries slow tables if the rules need
 // them. It returns false if the lookups that could show that the client is ours do not succeed in time.
-func (p *port) isOwnAfterLookups(ctx context.Context, v *connState, certificate string) bool {
+func (p *endpoint) isOwnAfterLookups(ctx context.Context, v *connState, certificate string) bool {
 	clients := p.policy().Clients
 	if clients == nil {
 		return false
@@ -57,7 +57,7 @@ func (p *port) isOwnAfterLookups(ctx context.Context, v *connState, certificate 
 	ctx, cancel := context.WithTimeout(ctx, trustLookupsBudget)
 	defer cancel()
 	queries := policy.NewLiveLookupCache(ctx, trustLookupTimeout, name, v.lookups)
-	return clients.IsOwn(&policy.Facts{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: queries}})
+	return clients.IsOwn(&policy.Input{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: queries}})
 }
 
 // IsOwnClient reports whether the client is ours, as rules.Clients defines it.
@@ -66,7 +66,7 @@ func (s *session) IsOwnClient() bool {
 }
 
 // classifyMail records whether the mail that a stage has just decided on shows that the client is ours.
-func (s *session) classifyMail(stage string, f *policy.Facts, d *Decision) {
+func (s *session) classifyMail(stage string, f *policy.Input, d *Decision) {
 	clients := s.tx.policy.Clients
 	informative := stage == stageRcpt || (stage == stageContent && d.assignedName() != "")
 	if !informative || clients == nil || s.state.replayed || s.IsOwnClient() {

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/query"
 	"quorumta/smtp"
@@ -22,14 +22,14 @@ import (
 // TestPostfixAsClient and TestEximAsClient have real servers relay to ours over TLS: Postfix with PIPELINING
 // and DATA, Exim with CHUNKING.
 func TestPostfixAsClient(t *testing.T) {
-	relays(t, smtptest.Postfix, 5)
+	relays(t, smtptest.StartPostfix, 5)
 }
 
 func TestEximAsClient(t *testing.T) {
-	relays(t, smtptest.Exim, 0)
+	relays(t, smtptest.StartExim, 0)
 }
 
-func relays(t *testing.T, start func(testing.TB, string, ...string) *smtptest.Server, byData int64) {
+func relays(t *testing.T, start func(testing.TB, string, ...string) *smtptest.ExternalServer, byData int64) {
 	reader := metric.NewManualReader()
 	h := open(t, func(o *smtp.Options) {
 		o.Listeners[0].TLS, o.TLS = smtp.TLSOffer, serverTLS(t)
@@ -122,7 +122,7 @@ func TestPostfixTestPrograms(t *testing.T) {
 // run runs a program of the Debian package postfix.
 func run(t *testing.T, name string, args ...string) []byte {
 	t.Helper()
-	name = testenv.Program(t, "postfix", name)
+	name = testenv.RequireProgram(t, "postfix", name)
 	out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s failed: %v\n%s", name, err, out)

@@ -1,9 +1,9 @@
 package smtp
 
 import (
-	"quorumta/internal/policy"
 	"quorumta/mail"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
+	"quorumta/policy"
 )
 
 // prioritizeByHeader applies the priority rules, using the header in the first bytes of the content.
@@ -12,13 +12,13 @@ func (s *session) prioritizeByHeader(t *transaction, head []byte) error {
 		return nil
 	}
 	facts := s.policyVariables(mail.Address{})
-	facts.Header = func() (map[string]string, error) { return fields.ValuesByName(t.withCompletedHeader(head)), nil }
+	facts.Header = func() (map[string]string, error) { return header.ValuesByName(t.withCompletedHeader(head)), nil }
 	return s.prioritize(t, facts)
 }
 
 // prioritize sets the priority from the first matching rule. If none matches, the client's priority stays. A
 // rule error defers the message.
-func (s *session) prioritize(t *transaction, facts *policy.Facts) error {
+func (s *session) prioritize(t *transaction, facts *policy.Input) error {
 	for _, r := range t.policy.Priorities {
 		matches, err := r.If.Eval(facts)
 		if err != nil {

@@ -3,10 +3,9 @@ package smtp
 import (
 	"context"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
-	"quorumta/smtp/rates"
 	"quorumta/smtp/rules"
 )
 
@@ -25,12 +24,12 @@ func (s *session) countMessage() error {
 
 // countActualSize counts a received message against the byte rate limits if it is larger than announced.
 func (s *session) countActualSize(t *transaction) error {
-	if t.size <= t.declaredSize || !t.policy.Rates.HasLimit(rates.Bytes) {
+	if t.size <= t.declaredSize || !t.policy.Rates.HasLimit(rules.Bytes) {
 		return nil
 	}
 	ctx := s.tracedContext()
 	t.policy.Rates.Correct(ctx, t.counted, 0)
-	d, size, notes, err := t.policy.Rates.Count(ctx, rates.Bytes, t.size, s.policyVariables(mail.Address{}))
+	d, size, notes, err := t.policy.Rates.Count(ctx, rules.Bytes, t.size, s.policyVariables(mail.Address{}))
 	t.counted = size
 	err = s.applyRateDecision(ctx, d, notes, err)
 	if err == nil && d.Do == policy.Discard {

@@ -7,16 +7,15 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/system/transcript"
+	"quorumta/policy"
 	"quorumta/queue/event"
-	"quorumta/smtp/caller"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
+	"quorumta/telemetry/transcript"
 )
 
-// Refusal describes a reply that rejected or deferred a client's mail.
-type Refusal struct {
+// Rejection describes a reply that rejected or deferred a client's mail.
+type Rejection struct {
 	// Stage is connect, ehlo, auth, mail, rcpt or data.
 	Stage  string
 	Client event.Client
@@ -37,11 +36,11 @@ type Refusal struct {
 	// Service names the filter, lookup or policy service whose failure has caused the reply, if any.
 	Service string
 	// Inputs is the data that rules saw. It is empty if no configuration could change the reply.
-	Inputs policy.Inputs
+	Inputs policy.RecordedInput
 }
 
 // reportRejection passes a rejection to Options.Refused.
-func (p *port) reportRejection(c *wire.Conn, rejected wire.Refusal) {
+func (p *endpoint) reportRejection(c *wire.Conn, rejected wire.Rejection) {
 	s := p.sessionOf(c)
 	r := p.describeRejection(c, rejected)
 	r.Service = s.failedService(&r)
@@ -54,7 +53,7 @@ func (p *port) reportRejection(c *wire.Conn, rejected wire.Refusal) {
 }
 
 // sessionOf returns the session of a connection, or an empty one before EHLO.
-func (p *port) sessionOf(c *wire.Conn) *session {
+func (p *endpoint) sessionOf(c *wire.Conn) *session {
 	if s, ok := c.Session().(*session); ok {
 		return s
 	}
@@ -62,26 +61,26 @@ func (p *port) sessionOf(c *wire.Conn) *session {
 }
 
 // reportFailure passes a failed session to Options.Failed.
-func (p *port) reportFailure(c *wire.Conn, failure wire.Refusal) {
+func (p *endpoint) reportFailure(c *wire.Conn, failure wire.Rejection) {
 	if p.server.o.Failed != nil {
 		p.server.o.Failed(p.describeRejection(c, failure))
 	}
 }
 
 // reportMissingProxyHeader reports a connection from the load balancers' network that lacks a valid PROXY header.
-func (p *port) reportMissingProxyHeader(conn net.Conn) {
+func (p *endpoint) reportMissingProxyHeader(conn net.Conn) {
 	cause := "No valid PROXY header, which listeners[].proxy requires from the clients in nets." + p.Proxy
-	addr := caller.Addr(conn)
+	addr := clientAddr(conn)
 	p.openTranscript(addr).Add(transcript.Note, "connection closed: "+cause)
 	if p.server.o.Failed != nil {
-		p.server.o.Failed(Refusal{Stage: "session", Client: event.Client{IP: addr.String(), Listener: p.Name}, Reply: cause})
+		p.server.o.Failed(Rejection{Stage: "session", Client: event.Client{IP: addr.String(), Listener: p.Name}, Reply: cause})
 	}
 }
 
 // describeRejection adds the details of the session to a rejection or failure.
-func (p *port) describeRejection(c *wire.Conn, rejected wire.Refusal) Refusal {
+func (p *endpoint) describeRejection(c *wire.Conn, rejected wire.Rejection) Rejection {
 	v := connStateFrom(c.Context())
-	r := Refusal{Stage: rejected.Stage, Reply: rejected.Reply, App: v.app.Event().Name, Rule: v.rejectedBy, User: rejected.User}
+	r := Rejection{Stage: rejected.Stage, Reply: rejected.Reply, App: v.app.Event().Name, Rule: v.rejectedBy, User: rejected.User}
 	r.Assigned = cmp.Or(rules.FirstApplication(v.effects), v.rejectedAs)
 	defer func() {
 		v.rejectedBy = ""
@@ -112,12 +111,12 @@ func (p *port) describeRejection(c *wire.Conn, rejected wire.Refusal) Refusal {
 }
 
 // reportRejectedConnection passes a connection that is not served to Options.Refused.
-func (p *port) reportRejectedConnection(conn net.Conn, code gosmtp.EnhancedCode, cause error) {
-	r := Refusal{Stage: "connect", Client: event.Client{Listener: p.Name}, Reply: fmt.Sprintf("421 %d.%d.%d %v", code[0], code[1], code[2], cause)}
-	if addr := caller.Addr(conn); addr.IsValid() {
+func (p *endpoint) reportRejectedConnection(conn net.Conn, code gosmtp.EnhancedCode, cause error) {
+	r := Rejection{Stage: "connect", Client: event.Client{Listener: p.Name}, Reply: fmt.Sprintf("421 %d.%d.%d %v", code[0], code[1], code[2], cause)}
+	if addr := clientAddr(conn); addr.IsValid() {
 		r.Client.IP = addr.String()
 	}
-	r.OwnClient = p.isOwnConnection(&connState{addr: caller.Addr(conn), account: caller.Account(conn)}, "")
-	p.openTranscript(caller.Addr(conn)).Add(transcript.Server, r.Reply)
+	r.OwnClient = p.isOwnConnection(&connState{addr: clientAddr(conn), account: peerAccount(conn)}, "")
+	p.openTranscript(clientAddr(conn)).Add(transcript.Server, r.Reply)
 	p.server.o.Refused(r)
 }

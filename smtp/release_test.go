@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 	"quorumta/smtp"
 )
 

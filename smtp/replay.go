@@ -12,16 +12,16 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
 )
 
-// Recorded is an accepted message or a rejection from the history.
-type Recorded struct {
+// RecordedMail is an accepted message or a rejection from the history.
+type RecordedMail struct {
 	At     time.Time
 	Node   string
 	Client event.Client
@@ -31,7 +31,7 @@ type Recorded struct {
 	To    []string
 	// Refused holds the rejecting rule and the reply. It is zero for an accepted message.
 	Refused struct{ Rule, Reply string }
-	Inputs  policy.Inputs
+	Inputs  policy.RecordedInput
 	// Subject and Stored are the subject and the size of event.Accepted.
 	Subject string
 	Stored  int64
@@ -43,7 +43,7 @@ type Recorded struct {
 }
 
 // Sender returns the envelope sender as the client gave it.
-func (r *Recorded) Sender() string {
+func (r *RecordedMail) Sender() string {
 	if from, changed := r.Inputs.Get(policy.InputGivenSender); changed || r.From == "<>" {
 		return from
 	}
@@ -51,34 +51,34 @@ func (r *Recorded) Sender() string {
 }
 
 // LoginOrigin returns the recorded result of Logins.LoginOrigin, or "".
-func (r *Recorded) LoginOrigin() string {
-	origin, _ := r.Inputs.Get(inLogin)
+func (r *RecordedMail) LoginOrigin() string {
+	origin, _ := r.Inputs.Get(inputLogin)
 	return origin
 }
 
 // UTF8 reports whether the client used SMTPUTF8.
-func (r *Recorded) UTF8() bool {
-	_, used := r.Inputs.Get(inUTF8)
+func (r *RecordedMail) UTF8() bool {
+	_, used := r.Inputs.Get(inputUTF8)
 	return used
 }
 
 // Probe returns a record of the client and sender of r naming only the given recipient.
-func (r *Recorded) Probe(to string) Recorded {
-	return Recorded{At: r.At, Node: r.Node, Client: r.Client, Stage: "rcpt", From: r.Sender(), To: []string{to}, Inputs: r.storedInputs(inTLS, policy.InputCertificate, inUTF8)}
+func (r *RecordedMail) Probe(to string) RecordedMail {
+	return RecordedMail{At: r.At, Node: r.Node, Client: r.Client, Stage: "rcpt", From: r.Sender(), To: []string{to}, Inputs: r.storedInputs(inputTLS, policy.InputCertificate, inputUTF8)}
 }
 
 // Anonymous returns a record with the recipients and the size of r, but another client address and sender, and no
 // content.
-func (r *Recorded) Anonymous(ip, from string) Recorded {
+func (r *RecordedMail) Anonymous(ip, from string) RecordedMail {
 	client := event.Client{IP: ip, Helo: "probe.example", Listener: r.Client.Listener, TLS: r.Client.TLS}
-	return Recorded{
+	return RecordedMail{
 		At: r.At, Node: r.Node, Client: client, Stage: r.Stage, From: from, To: r.givenRecipients(), Stored: r.Stored,
-		Inputs: r.storedInputs(inTLS, inUTF8, inSize),
+		Inputs: r.storedInputs(inputTLS, inputUTF8, inputSize),
 	}
 }
 
 // storedInputs returns the named inputs of r.
-func (r *Recorded) storedInputs(names ...string) (stored policy.Inputs) {
+func (r *RecordedMail) storedInputs(names ...string) (stored policy.RecordedInput) {
 	for _, name := range names {
 		if value, ok := r.Inputs.Get(name); ok {
 			stored = stored.With(name, value)
@@ -87,8 +87,8 @@ func (r *Recorded) storedInputs(names ...string) (stored policy.Inputs) {
 	return stored
 }
 
-// Replayed is the result of replaying recorded mail under a configuration.
-type Replayed struct {
+// ReplayResult is the result of replaying recorded mail under a configuration.
+type ReplayResult struct {
 	// Named lists the recipients as the client gave them. It has one entry without an address if the
 	// transaction ended before RCPT.
 	Named []ReplayedRecipient
@@ -103,7 +103,7 @@ type Replayed struct {
 	// Archives lists the journal archives that rules name.
 	Archives []mail.Address
 	// Facts describes the message for routers. It is nil unless the message was accepted.
-	Facts *policy.Facts
+	Facts *policy.Input
 	// Unseen is set if the content was never received and might have been rejected.
 	Unseen bool
 }
@@ -117,8 +117,8 @@ type ReplayedRecipient struct {
 	Unknown string
 }
 
-// Origin returns the index in Named of the recipient that r derives from, or -1 for an added copy.
-func Origin(r *mail.Recipient) int {
+// GivenRecipientIndex returns the index in Named of the recipient that r derives from, or -1 for an added copy.
+func GivenRecipientIndex(r *mail.Recipient) int {
 	if n, err := strconv.Atoi(strings.TrimPrefix(r.Original, originType+";")); err == nil {
 		return n
 	}
@@ -132,11 +132,11 @@ const originType = "named"
 // nothing. It must be used by one goroutine, with mail in chronological order.
 type Replayer struct {
 	server *Server
-	ports  map[string]*port
+	ports  map[string]*endpoint
 	looks  Inspection
 	// Past holds the recorded inputs of the current mail.
-	Past policy.Past
-	mail *Recorded
+	Past policy.Replay
+	mail *RecordedMail
 	// mailDecisions caches the result of MAIL for transactions with several records, keyed by node, listener
 	// and number. The older map is dropped when the newer one is full.
 	mailDecisions [2]map[string]policy.Decision
@@ -149,7 +149,7 @@ const maxMailDecisions = 50_000
 // Recorded results of a filter are ignored if its Filter is nil, which marks a different filter with the same
 // name.
 func NewReplayer(o Options) (*Replayer, error) {
-	r := &Replayer{mail: new(Recorded), ports: map[string]*port{}, looks: o.Policy.Looks, mailDecisions: [2]map[string]policy.Decision{{}, {}}}
+	r := &Replayer{mail: new(RecordedMail), ports: map[string]*endpoint{}, looks: o.Policy.Looks, mailDecisions: [2]map[string]policy.Decision{{}, {}}}
 	listeners := o.Listeners
 	o.Listeners = nil
 	o.Store = replayStore{}
@@ -166,7 +166,7 @@ func NewReplayer(o Options) (*Replayer, error) {
 	}
 	r.server.stop() // the server never runs
 	for _, l := range listeners {
-		p := &port{Listener: l, listenerState: &listenerState{}, server: r.server}
+		p := &endpoint{Listener: l, listenerState: &listenerState{}, server: r.server}
 		p.applyLimits(r.server.limits.Load())
 		r.ports[l.Name] = p
 	}
@@ -187,7 +187,7 @@ func (r *Replayer) now() time.Time { return r.mail.At }
 
 // recordedClientName returns the client's name if it was looked up when the mail arrived.
 func (r *Replayer) recordedClientName(context.Context, netip.Addr) (string, error) {
-	name, stored := r.Past.Inputs.Get(inName)
+	name, stored := r.Past.Inputs.Get(inputClientName)
 	if !stored {
 		return "", r.Past.Miss("client.name")
 	}
@@ -209,9 +209,9 @@ func (r *Replayer) intInput(name string) int64 {
 
 // Replay replays m up to the stage that it originally reached. The policy variables in the result are valid until
 // the next call.
-func (r *Replayer) Replay(ctx context.Context, m *Recorded) *Replayed {
+func (r *Replayer) Replay(ctx context.Context, m *RecordedMail) *ReplayResult {
 	r.mail = m
-	r.Past = policy.Past{Inputs: m.Inputs}
+	r.Past = policy.Replay{Inputs: m.Inputs}
 	p := r.ports[m.Client.Listener]
 	if p == nil {
 		return m.WithOutcome(ReplayedRecipient{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
@@ -242,17 +242,17 @@ func (r *Replayer) Replay(ctx context.Context, m *Recorded) *Replayed {
 }
 
 // givenRecipients returns the recipients as the client gave them.
-func (r *Recorded) givenRecipients() []string {
-	if named, ok := r.Inputs.Get(inTo); ok {
+func (r *RecordedMail) givenRecipients() []string {
+	if named, ok := r.Inputs.Get(inputTo); ok {
 		return strings.Split(named, "\n")
 	}
 	return r.To
 }
 
 // WithOutcome returns the result of a replay of r in which every recipient has the given outcome.
-func (r *Recorded) WithOutcome(outcome ReplayedRecipient) *Replayed {
+func (r *RecordedMail) WithOutcome(outcome ReplayedRecipient) *ReplayResult {
 	to := r.givenRecipients()
-	out := &Replayed{Named: make([]ReplayedRecipient, max(len(to), 1))}
+	out := &ReplayResult{Named: make([]ReplayedRecipient, max(len(to), 1))}
 	for i := range to {
 		out.Named[i].Address = to[i]
 	}
@@ -261,10 +261,10 @@ func (r *Recorded) WithOutcome(outcome ReplayedRecipient) *Replayed {
 }
 
 // Report is Replay for a report that we generated, such as a DSN. It is accepted unchanged.
-func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
+func (r *Replayer) Report(m *RecordedMail, a *event.Accepted) *ReplayResult {
 	r.mail = m
-	r.Past = policy.Past{}
-	out := &Replayed{Sender: a.Envelope.From, Facts: &policy.Facts{Sender: a.Envelope.From, Size: a.Size, Report: true, Application: a.Owner()}}
+	r.Past = policy.Replay{}
+	out := &ReplayResult{Sender: a.Envelope.From, Facts: &policy.Input{Sender: a.Envelope.From, Size: a.Size, Report: true, Application: a.Owner()}}
 	r.addHeaderVariables(out.Facts)
 	for i, to := range a.Envelope.Recipients {
 		out.Named = append(out.Named, ReplayedRecipient{Address: m.To[i], Decision: acceptedOutcome().Decision})
@@ -275,7 +275,7 @@ func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 
 // applyFinalOutcome applies the outcome of the transaction to all recipients that were not rejected
 // individually.
-func (r *Replayed) applyFinalOutcome(end ReplayedRecipient) {
+func (r *ReplayResult) applyFinalOutcome(end ReplayedRecipient) {
 	for i := range r.Named {
 		if n := &r.Named[i]; n.Do == "" || (end.Do != policy.Accept && (n.Do == policy.Accept || (n.Do == policy.Discard && end.Do != policy.Discard))) {
 			n.Decision = end.Decision
@@ -285,7 +285,7 @@ func (r *Replayed) applyFinalOutcome(end ReplayedRecipient) {
 }
 
 // newReplaySession returns a session for the recorded client.
-func (r *Replayer) newReplaySession(ctx context.Context, p *port) *session {
+func (r *Replayer) newReplaySession(ctx context.Context, p *endpoint) *session {
 	m := r.mail
 	v := &connState{replayed: true}
 	v.addr, _ = netip.ParseAddr(m.Client.IP) // local programs have no address
@@ -299,7 +299,7 @@ func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
 	m := r.mail
 	in := r.Past.Inputs
 	tls := m.Client.TLS
-	if value, _ := in.Get(inTLS); value == "true" {
+	if value, _ := in.Get(inputTLS); value == "true" {
 		tls = "TLS"
 	}
 	certificate, _ := in.Get(policy.InputCertificate)
@@ -318,7 +318,7 @@ func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
 	s.client.TLS = tls
 	s.certificate = certificate
 	s.submission = s.port.submissionRules(s.state.addr)
-	opts := &gosmtp.MailOptions{Size: r.intInput(inAnnounced), UTF8: m.UTF8()}
+	opts := &gosmtp.MailOptions{Size: r.intInput(inputAnnouncedSize), UTF8: m.UTF8()}
 	if opts.Size > s.port.wire.Load().MaxMessage {
 		return tooLargeOutcome()
 	}
@@ -342,7 +342,7 @@ func tooManyOutcome() ReplayedRecipient {
 
 // replayMail replays MAIL. Only the first record of a transaction counts against rate limits.
 func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions) ReplayedRecipient {
-	number, several := r.Past.Inputs.Get(inNumber)
+	number, several := r.Past.Inputs.Get(inputTransactionNumber)
 	key := r.mail.Node + " " + s.port.Name + " " + number
 	before, again := r.mailDecisions[0][key]
 	if !again {
@@ -369,10 +369,10 @@ func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions)
 }
 
 // playTransaction replays the recipients and the content, and returns the outcome of the transaction.
-func (r *Replayer) playTransaction(s *session, out *Replayed) ReplayedRecipient {
+func (r *Replayer) playTransaction(s *session, out *ReplayResult) ReplayedRecipient {
 	t := s.tx
-	t.recorded.before = int(r.intInput(inAccepted))
-	t.recorded.rcptCommands = t.recorded.before + int(r.intInput(inRejected))
+	t.recorded.before = int(r.intInput(inputAcceptedCount))
+	t.recorded.rcptCommands = t.recorded.before + int(r.intInput(inputRejectedCount))
 	for i := range out.Named {
 		n := &out.Named[i]
 		known := len(t.envelope.Recipients)
@@ -416,16 +416,16 @@ func (r *Replayer) outcome(s *session, err error) ReplayedRecipient {
 	}
 	reply, ok := errors.AsType[*gosmtp.SMTPError](err)
 	if !ok {
-		reply = policyFailed.reply()
+		reply = rejectPolicyFailed.reply()
 	}
-	if reply == policyFailed.reply() && r.Past.Missed != "" {
+	if reply == rejectPolicyFailed.reply() && r.Past.Missed != "" {
 		return ReplayedRecipient{Unknown: r.Past.Missed}
 	}
 	d := policy.Decision{Do: policy.Reject, Rule: rule, Reply: fromSMTPError(reply)}
 	if reply.Code < 500 {
 		d.Do = policy.Defer
 	}
-	if reply == policyFailed.reply() && s.state.failure != nil {
+	if reply == rejectPolicyFailed.reply() && s.state.failure != nil {
 		d.Reply.Text = s.state.failure.Error()
 	}
 	return ReplayedRecipient{Decision: d}

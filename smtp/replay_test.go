@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/smtp"
 )
 
@@ -20,7 +20,7 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		t.Fatal(err)
 	}
 	refusing := func(expr string) smtp.ContentRules {
-		c, err := env.Condition(expr, policy.ContentFacts()...)
+		c, err := env.Condition(expr, policy.ContentStageGroups()...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,12 +32,12 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		return filter.Finding{Score: 4.5, Found: "a&b=c %"}, nil
 	}}
 	var live smtp.Options
-	rejections := make(chan smtp.Refusal, 1)
+	rejections := make(chan smtp.Rejection, 1)
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Looks = smtp.Inspection{Filters: filter.Chain{{Name: "look", Filter: scanner}}, Kept: []string{policy.Authors, "x-absent", "x-team"}}
+		o.Policy.Looks = smtp.Inspection{Filters: filter.Chain{{Name: "look", Filter: scanner}}, Kept: []string{policy.InputAuthors, "x-absent", "x-team"}}
 		o.Policy.Content = refusing(`dnsbl("bl.example", client.ip) == "" || size(parts) > 5 || message.size > 500`)
 		o.Policy.Sources.Listed = func(context.Context, string, string) (string, error) { queried++; return "listed\n", nil }
-		o.Refused = func(r smtp.Refusal) { rejections <- r }
+		o.Refused = func(r smtp.Rejection) { rejections <- r }
 		live = *o
 	})
 	const content = "From: Eve <eve@example.net>\r\nX-Team: north\r\nX-Team: south\r\nX-Other: yes\r\nContent-Type: text/plain; name=a.exe\r\n\r\nx\r\n"
@@ -47,12 +47,12 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 	a := h.accepted(idOf(t, c.sendTo(content, "250", "b")))
 	c.sendTo(content+strings.Repeat("x\r\n", 200), "550", "b")
 	r := <-rejections
-	accepted := smtp.Recorded{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.Inputs(a.Inputs)}
-	refused, whole := smtp.Recorded{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}, accepted
+	accepted := smtp.RecordedMail{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.RecordedInput(a.Inputs)}
+	refused, whole := smtp.RecordedMail{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}, accepted
 	whole.Content = func(int64) (io.Reader, error) { return strings.NewReader(content), nil }
 	queried = 0
 	for _, x := range []struct {
-		mail       *smtp.Recorded
+		mail       *smtp.RecordedMail
 		expr, want string
 	}{
 		{&accepted, `dnsbl("bl.example", client.ip) == "listed\n"`, "reject"}, {&accepted, `dnsbl("other.example", client.ip) != ""`, `dnsbl("other.example")`},

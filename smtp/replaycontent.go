@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/queue/event"
 )
 
@@ -25,7 +25,7 @@ func (r *Replayer) playRecipientFilters(s *session) ReplayedRecipient {
 	if err != nil {
 		return r.outcome(s, s.stageFailure(stageFilters, err))
 	}
-	if !slices.ContainsFunc(chain, func(f filter.Named) bool { return f.Name == refused.Rule }) {
+	if !slices.ContainsFunc(chain, func(f filter.Configured) bool { return f.Name == refused.Rule }) {
 		return acceptedOutcome()
 	}
 	d := policy.Decision{Do: policy.Defer, Rule: refused.Rule, Reply: parseReply(refused.Reply)}
@@ -43,19 +43,19 @@ func parseReply(text string) mail.Reply {
 }
 
 // replayContent replays the steps of Data and prepareSubmission in the same order.
-func (r *Replayer) replayContent(s *session, out *Replayed) ReplayedRecipient {
+func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipient {
 	t := s.tx
 	limit := s.port.wire.Load().MaxMessage
-	_, whole := r.Past.Inputs.Get(inSize)
-	t.size = r.intInput(inSize)
+	_, whole := r.Past.Inputs.Get(inputSize)
+	t.size = r.intInput(inputSize)
 	switch {
-	case t.size > limit, r.intInput(inExceeded) >= limit:
+	case t.size > limit, r.intInput(inputExceededLimit) >= limit:
 		return tooLargeOutcome()
 	case !whole:
 		return ReplayedRecipient{Unknown: "the content, which was not received completely"}
 	}
 	noAuthor := false
-	m := &Mail{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope}
+	m := &StageInput{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope}
 	r.addContentVariables(m.Facts, &noAuthor)
 	if r.mail.Subject == "" { // it may be private
 		m.Facts.Content.Subject = t.capturingSubject(m.Facts.Content.Subject)
@@ -88,13 +88,13 @@ func (r *Replayer) replayContent(s *session, out *Replayed) ReplayedRecipient {
 }
 
 // markDiscarded marks the accepted recipients that content rules dropped.
-func (r *Replayed) markDiscarded(t *transaction) {
+func (r *ReplayResult) markDiscarded(t *transaction) {
 	if t.policy.Content == nil || t.recorded.lastRemovingRule == "" {
 		return
 	}
 	left := make([]bool, len(r.Named))
 	for i := range t.envelope.Recipients {
-		if n := Origin(&t.envelope.Recipients[i]); n >= 0 {
+		if n := GivenRecipientIndex(&t.envelope.Recipients[i]); n >= 0 {
 			left[n] = true
 		}
 	}
@@ -108,7 +108,7 @@ func (r *Replayed) markDiscarded(t *transaction) {
 
 // addContentVariables makes the recorded content available in f. The author fact cannot return an error, so
 // *noAuthor is set if it is unavailable.
-func (r *Replayer) addContentVariables(f *policy.Facts, noAuthor *bool) {
+func (r *Replayer) addContentVariables(f *policy.Input, noAuthor *bool) {
 	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.openContent("the content, which is no longer stored") })
 	f.Content.Subject = r.subject
 	r.addHeaderVariables(f)
@@ -131,7 +131,7 @@ func (r *Replayer) subject() (string, error) {
 	// A recorded subject is cut at 256 bytes, or earlier if its encoded words were very long.
 	const maxCompleteLen = 200
 	recorded := r.mail.Subject
-	field, stored := r.Past.Inputs.Get(inField + "subject")
+	field, stored := r.Past.Inputs.Get(inputFieldPrefix + "subject")
 	switch {
 	case stored && (hasEightBit([]byte(field)) || !hasEightBit([]byte(recorded))): // the field keeps only UTF-8
 		return policy.DecodeSubject(strings.TrimPrefix(field, ":")), nil
@@ -142,13 +142,13 @@ func (r *Replayer) subject() (string, error) {
 }
 
 // addHeaderVariables makes the recorded header available in f.
-func (r *Replayer) addHeaderVariables(f *policy.Facts) {
+func (r *Replayer) addHeaderVariables(f *policy.Input) {
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := r.readHeader("the complete header")
-		return fields.ValuesByName(h.Bytes()), err
+		return header.ValuesByName(h.Bytes()), err
 	})
 	f.Field = func(name string) (string, bool, error) {
-		if text, stored := r.Past.Inputs.Get(inField + name); stored {
+		if text, stored := r.Past.Inputs.Get(inputFieldPrefix + name); stored {
 			return strings.TrimPrefix(text, ":"), text != "", nil
 		}
 		if subject := r.mail.Subject; name == "subject" && isVerbatimSubject(subject) {
@@ -173,7 +173,7 @@ func isVerbatimSubject(subject string) bool {
 // openContent returns the content as the client sent it. If it is gone, what is reported as missing.
 func (r *Replayer) openContent(purpose string) (io.Reader, error) {
 	if r.mail.Content != nil {
-		if content, err := r.mail.Content(r.intInput(inSize)); err == nil {
+		if content, err := r.mail.Content(r.intInput(inputSize)); err == nil {
 			return content, nil
 		}
 	}
@@ -181,30 +181,30 @@ func (r *Replayer) openContent(purpose string) (io.Reader, error) {
 }
 
 // readHeader parses the header of the stored content. If it is gone, what is reported as missing.
-func (r *Replayer) readHeader(purpose string) (fields.Header, error) {
+func (r *Replayer) readHeader(purpose string) (header.Header, error) {
 	content, err := r.openContent(purpose)
 	if err != nil {
 		return nil, err
 	}
-	return fields.Read(bufio.NewReader(content), maxHeaderBytes)
+	return header.Read(bufio.NewReader(content), maxHeaderBytes)
 }
 
 // fromHeader returns a header that contains at least the recorded From fields.
-func (r *Replayer) fromHeader() (fields.Header, error) {
-	text, stored := r.Past.Inputs.Get(inAuthors)
-	if _, isSender := r.Past.Inputs.Get(inAuthor); !stored && isSender {
-		return fields.Header{fields.Exact("From", "<"+r.mail.Sender()+">")}, nil
+func (r *Replayer) fromHeader() (header.Header, error) {
+	text, stored := r.Past.Inputs.Get(inputAuthors)
+	if _, isSender := r.Past.Inputs.Get(inputAuthorIsSender); !stored && isSender {
+		return header.Header{header.NewRawField("From", "<"+r.mail.Sender()+">")}, nil
 	}
 	if !stored {
 		return r.readHeader("from")
 	}
-	h, err := fields.Read(bufio.NewReaderSize(strings.NewReader(text), len(text)+1), maxHeaderBytes)
-	return append(fields.Header{}, h...), err
+	h, err := header.Read(bufio.NewReaderSize(strings.NewReader(text), len(text)+1), maxHeaderBytes)
+	return append(header.Header{}, h...), err
 }
 
 // OutboundHeader returns the header of the mail that was replayed last. If the content is gone, it returns only
 // the From fields, and complete is false.
-func (r *Replayer) OutboundHeader() (h fields.Header, complete bool, err error) {
+func (r *Replayer) OutboundHeader() (h header.Header, complete bool, err error) {
 	missed := r.Past.Missed
 	defer func() { r.Past.Missed = missed }()
 	h, err = r.readHeader("the complete header")
@@ -233,15 +233,15 @@ func (r *Replayer) matchingFilters(s *session) (chain filter.Chain, err error) {
 }
 
 // replayFilters applies the recorded results of the filters that would receive the mail.
-func (r *Replayer) replayFilters(s *session, m *Mail) error {
+func (r *Replayer) replayFilters(s *session, m *StageInput) error {
 	chain, err := r.matchingFilters(s)
 	if err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
-	value, _ := r.Past.Inputs.Get(inVerdict)
+	value, _ := r.Past.Inputs.Get(inputVerdict)
 	verdict := strings.SplitN(value, "\n", 3)
 	for _, f := range chain {
-		text, stored := r.Past.Inputs.Get(inFilter + f.Name)
+		text, stored := r.Past.Inputs.Get(inputFilterPrefix + f.Name)
 		if !stored || f.Filter == nil {
 			return s.stageFailure(stageFilters, r.Past.Miss("the result of filter "+f.Name))
 		}
@@ -279,7 +279,7 @@ func (r *Replayer) applyFilterVerdict(s *session, d *policy.Decision) error {
 }
 
 // routerVariables returns the policy variables that routers see for the message, without a recipient.
-func (r *Replayer) routerVariables(s *session) *policy.Facts {
+func (r *Replayer) routerVariables(s *session) *policy.Input {
 	f := s.policyVariables(mail.Address{})
 	f.Fields = policy.Fields{Name: s.clientName}
 	r.addHeaderVariables(f)

@@ -14,52 +14,52 @@ import (
 type rejectCode uint8
 
 const (
-	unavailable rejectCode = iota
-	diskFull
-	policyFailed
-	badSender
-	badRecipient
-	looping
-	longHeader
-	tooLargeToFilter
-	malformed
-	forged
-	backscatter
-	unauthorizedSender
-	unauthorizedAuthor
-	tooManyAuthors
-	authExpired
+	rejectUnavailable rejectCode = iota
+	rejectDiskFull
+	rejectPolicyFailed
+	rejectBadSender
+	rejectBadRecipient
+	rejectLoop
+	rejectLongHeader
+	rejectTooLargeToFilter
+	rejectMalformed
+	rejectForged
+	rejectBackscatter
+	rejectUnauthorizedSender
+	rejectUnauthorizedAuthor
+	rejectTooManyAuthors
+	rejectAuthExpired
 )
 
 // rejectReplies holds the reply for each refusal.
 var rejectReplies = [...]gosmtp.SMTPError{
-	unavailable:      {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 0}, Message: "Queue temporarily unavailable, try again later"},
-	diskFull:         {Code: 452, EnhancedCode: gosmtp.EnhancedCode{4, 3, 1}, Message: "Insufficient storage, try again later"},
-	policyFailed:     {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 5}, Message: "Temporary policy failure, try again later"},
-	badSender:        {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 1, 7}, Message: "Invalid sender address"},
-	badRecipient:     {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 1, 3}, Message: "Invalid recipient address"},
-	looping:          {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 4, 6}, Message: "Too many Received headers, possible mail loop"},
-	longHeader:       {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "Message header is too long"},
-	tooLargeToFilter: {Code: 552, EnhancedCode: gosmtp.EnhancedCode{5, 3, 4}, Message: "Message is too large for the content filter"},
-	malformed:        {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "The message cannot be parsed"},
-	forged:           {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path is forged or has expired"},
-	backscatter:      {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path lacks its BATV tag"},
+	rejectUnavailable:      {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 0}, Message: "Queue temporarily unavailable, try again later"},
+	rejectDiskFull:         {Code: 452, EnhancedCode: gosmtp.EnhancedCode{4, 3, 1}, Message: "Insufficient storage, try again later"},
+	rejectPolicyFailed:     {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 5}, Message: "Temporary policy failure, try again later"},
+	rejectBadSender:        {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 1, 7}, Message: "Invalid sender address"},
+	rejectBadRecipient:     {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 1, 3}, Message: "Invalid recipient address"},
+	rejectLoop:             {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 4, 6}, Message: "Too many Received headers, possible mail loop"},
+	rejectLongHeader:       {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "Message header is too long"},
+	rejectTooLargeToFilter: {Code: 552, EnhancedCode: gosmtp.EnhancedCode{5, 3, 4}, Message: "Message is too large for the content filter"},
+	rejectMalformed:        {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "The message cannot be parsed"},
+	rejectForged:           {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path is forged or has expired"},
+	rejectBackscatter:      {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path lacks its BATV tag"},
 	// RFC 6409, section 6.1.
-	unauthorizedSender: {Code: 553, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "You are not authorized to use this sender address"},
-	unauthorizedAuthor: {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "You are not authorized to use the address in the From header"},
-	tooManyAuthors:     {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "Too many addresses in the From header"},
-	authExpired:        {Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 7, 0}, Message: "Authentication is no longer valid, reconnect and authenticate again"},
+	rejectUnauthorizedSender: {Code: 553, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "You are not authorized to use this sender address"},
+	rejectUnauthorizedAuthor: {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "You are not authorized to use the address in the From header"},
+	rejectTooManyAuthors:     {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "Too many addresses in the From header"},
+	rejectAuthExpired:        {Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 7, 0}, Message: "Authentication is no longer valid, reconnect and authenticate again"},
 }
 
 // reply returns the SMTP reply for r. The pointer is shared and must not be modified.
 func (r rejectCode) reply() *gosmtp.SMTPError { return &rejectReplies[r] }
 
-// queueReply returns the 4xx reply for a queue failure.
-func queueReply(err error) *gosmtp.SMTPError {
+// queueFailureReply returns the 4xx reply for a queue failure.
+func queueFailureReply(err error) *gosmtp.SMTPError {
 	if errors.Is(err, intake.ErrDiskFull) {
-		return diskFull.reply()
+		return rejectDiskFull.reply()
 	}
-	return unavailable.reply()
+	return rejectUnavailable.reply()
 }
 
 // toSMTPError converts a policy reply to an SMTPError.

@@ -5,19 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/security/mailauth/batv"
-	"quorumta/internal/security/mailauth/returnpath"
-	"quorumta/internal/security/mailauth/srs"
 	"quorumta/mail"
+	"quorumta/security/returnpath"
 	"quorumta/smtp"
 )
 
 // No other address is treated as a return path.
 func TestMailToOurReturnPathsIsReversed(t *testing.T) {
-	rewriter := &srs.Rewriter{Domain: "srs.example.org", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='}
-	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("b")}, Key: 1, Days: 7}
+	rewriter := &returnpath.SRSRewriter{Domain: "srs.example.org", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='}
+	tagger := &returnpath.BATVTagger{Keys: map[int][]byte{1: []byte("b")}, Key: 1, Days: 7}
 	h := open(t, func(o *smtp.Options) {
-		check, err := o.Policy.Env.Condition(`rcpt.domain == "example.org"`, returnpath.InGroups()...)
+		check, err := o.Policy.Env.Condition(`rcpt.domain == "example.org"`, returnpath.InboundVariableGroups()...)
 		if err != nil {
 			t.Fatal(err)
 		}

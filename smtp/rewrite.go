@@ -1,8 +1,8 @@
 package smtp
 
 import (
-	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
+	"quorumta/policy/rewrite"
 )
 
 // rewriteSender applies the rewrite rules for in to the envelope sender.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy/rewrite"
+	"quorumta/policy/rewrite"
 	"quorumta/smtp"
 )
 

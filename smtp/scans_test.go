@@ -28,7 +28,7 @@ func TestEightBitIsFoundAtEveryPosition(t *testing.T) {
 
 // The marker skips short lines. That must not differ from measuring each line, wherever reads split the content.
 func TestLongLineMarkerAgreesWithMeasuringEachLine(t *testing.T) {
-	lengths := []int{0, 0, 1, 76, 76, 500, maxSentLine - 2, maxSentLine - 1, maxSentLine - 1, maxSentLine, maxSentLine + 1}
+	lengths := []int{0, 0, 1, 76, 76, 500, maxSentLineBytes - 2, maxSentLineBytes - 1, maxSentLineBytes - 1, maxSentLineBytes, maxSentLineBytes + 1}
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		var lines [][]byte
@@ -38,11 +38,11 @@ func TestLongLineMarkerAgreesWithMeasuringEachLine(t *testing.T) {
 		text := bytes.Join(lines, []byte("\n"))
 		var want []string
 		for line := range bytes.Lines(text) {
-			if len(line) > maxSentLine {
-				want = []string{event.LongLines}
+			if len(line) > maxSentLineBytes {
+				want = []string{event.LongLinesMarker}
 			}
 		}
-		size := 1 + random.IntN(3*maxSentLine)
+		size := 1 + random.IntN(3*maxSentLineBytes)
 		marker := &longLineMarker{src: bytes.NewReader(text), t: &transaction{}}
 		_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, marker, make([]byte, size))
 		if err != nil || !slices.Equal(marker.t.rules, want) {

@@ -5,8 +5,8 @@ import (
 	"io"
 	"net/netip"
 
-	"quorumta/internal/security/mailauth/authresults"
 	"quorumta/mail"
+	"quorumta/security/authresults"
 )
 
 // senderAuth computes SPF, DKIM and DMARC results for one inbound message on demand. Its session owns it.

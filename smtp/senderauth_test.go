@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/security/mailauth/authresults"
-	"quorumta/internal/security/mailauth/authtest"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/security/authresults"
+	"quorumta/security/dkim/dkimtest"
 	"quorumta/smtp"
 )
 
@@ -24,7 +24,7 @@ func enableSenderAuth(t testing.TB, o *smtp.Options, field string) {
 	t.Helper()
 	o.Hostname = "mx.example.org"
 	o.Policy.Looks = smtp.Inspection{
-		Vouch:   authresults.New(authresults.Options{Resolver: authtest.Resolver(t, domains), Hostname: o.Hostname}),
+		Vouch:   authresults.New(authresults.Options{Resolver: dkimtest.Resolver(t, domains), Hostname: o.Hostname}),
 		Results: condition(t, o.Policy.Env, field, "sender"),
 	}
 }
@@ -52,7 +52,7 @@ func TestRulesReadSenderAuthentication(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		enableSenderAuth(t, o, "false")
 		o.Policy.Content = smtp.ContentRules{
-			{Name: "forged", If: condition(t, o.Policy.Env, `dmarc.result == "fail" && dmarc.policy != "none" && spf.result == "fail" && size(dkim.domains) == 0`, policy.ContentFacts()...),
+			{Name: "forged", If: condition(t, o.Policy.Env, `dmarc.result == "fail" && dmarc.policy != "none" && spf.result == "fail" && size(dkim.domains) == 0`, policy.ContentStageGroups()...),
 				Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Forged"}},
 		}
 	})

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
-	"quorumta/smtp/caller"
 	"quorumta/smtp/wire"
 )
 
@@ -39,10 +38,10 @@ type Server struct {
 	running  bool
 	draining bool
 	conns    map[*wire.Conn]struct{}
-	clients  map[caller.Caller]int // connections per client
-	open     int                   // connections, including those awaiting a PROXY header
-	waiting  int                   // clients that wait for the queue
-	idle     chan struct{}         // closed when the server is draining and open is 0
+	clients  map[clientKey]int // connections per client
+	open     int               // connections, including those awaiting a PROXY header
+	waiting  int               // clients that wait for the queue
+	idle     chan struct{}     // closed when the server is draining and open is 0
 }
 
 // rejecters tracks the goroutines that reject connections. slots limits their number.
@@ -65,7 +64,7 @@ func New(o Options) (*Server, error) {
 		o: o, metrics: m,
 		rejecters: rejecters{slots: semaphore.NewWeighted(maxRejecters)},
 		conns:     map[*wire.Conn]struct{}{},
-		clients:   map[caller.Caller]int{},
+		clients:   map[clientKey]int{},
 		idle:      make(chan struct{}),
 		stopping:  make(chan struct{}),
 		evictions: make(chan struct{}),
@@ -86,7 +85,7 @@ func (s *Server) SetPolicy(p Policy) {
 	if p.Rcpt == nil {
 		p.Rcpt = Rules(nil)
 	}
-	setDefault(&p.StageTime, defaultStageTime)
+	setDefault(&p.StageTime, defaultStageTimeout)
 	s.policy.Store(&p)
 }
 
@@ -174,11 +173,11 @@ var (
 	errOverloaded  = errors.New("server is too busy, try again later")
 )
 
-// results maps those errors to metric labels.
-var results = map[error]string{errDraining: "draining", errConnections: "connections", errPerClient: "per_client", errLowMemory: "memory", errOverloaded: "files"}
+// resultLabels maps those errors to metric labels.
+var resultLabels = map[error]string{errDraining: "draining", errConnections: "connections", errPerClient: "per_client", errLowMemory: "memory", errOverloaded: "files"}
 
 // resultLabel returns the metric label for a rejected connection. Unlisted errors come from the PROXY header.
-func resultLabel(err error) string { return cmp.Or(results[err], "proxy") }
+func resultLabel(err error) string { return cmp.Or(resultLabels[err], "proxy") }
 
 // acquireSlot counts a new connection against the global limit. If it succeeds, releaseSlot must follow.
 // In-process connections (conn is nil) have extra slots, so that socket clients cannot lock them out.
@@ -215,7 +214,7 @@ func (s *Server) releaseSlot() {
 }
 
 // registerClient counts a connection against its client's limit. If it succeeds, unregisterClient must follow.
-func (s *Server) registerClient(c *wire.Conn, client caller.Caller, limit int) error {
+func (s *Server) registerClient(c *wire.Conn, client clientKey, limit int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.draining {
@@ -230,7 +229,7 @@ func (s *Server) registerClient(c *wire.Conn, client caller.Caller, limit int) e
 }
 
 // unregisterClient undoes registerClient.
-func (s *Server) unregisterClient(c *wire.Conn, client caller.Caller) {
+func (s *Server) unregisterClient(c *wire.Conn, client clientKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)

@@ -10,25 +10,23 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/policy/rewrite"
-	"quorumta/internal/policy/submission"
-	"quorumta/internal/security/mailauth/returnpath"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
+	"quorumta/mail/submission"
+	"quorumta/policy"
+	"quorumta/policy/filter"
+	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
-	"quorumta/smtp/rates"
+	"quorumta/security/returnpath"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
-	"quorumta/smtp/wire/parameter"
 )
 
 // session implements go-smtp's Session for one client, from one EHLO to the next. Only the connection's
 // goroutine uses it.
 type session struct {
 	server   *Server
-	port     *port
+	port     *endpoint
 	conn     *wire.Conn
 	state    *connState
 	client   event.Client
@@ -56,7 +54,7 @@ type transaction struct {
 	release      time.Time // HOLDFOR or HOLDUNTIL; zero means immediately
 	policy       *Policy
 	rules        []string
-	copyRules    []string // markers of event.CopyRule
+	copyRules    []string // markers of event.CopyRuleMarker
 	// originalSender is the sender as the client gave it. named records whether each recipient was rewritten, to detect
 	// duplicates.
 	originalSender mail.Address
@@ -78,7 +76,7 @@ type transaction struct {
 	redirected bool
 	// counted is the receipt for the size counted against rate limits. overLimit is the discard decision of an
 	// exceeded limit.
-	counted   rates.Receipt
+	counted   rules.RateReceipt
 	overLimit policy.Decision
 	// limited is set if the message or one of its recipients has exceeded a rate limit.
 	limited bool
@@ -97,7 +95,7 @@ type transaction struct {
 	archives []mail.Address
 	// returnPathID is the message ID encoded in a recipient that is one of our signed return paths.
 	returnPathID mail.MessageID
-	recorded     recording
+	recorded     inputRecording
 	discards     discardList
 	rejected     omittedList
 
@@ -114,7 +112,7 @@ type transaction struct {
 }
 
 // newSession returns a session with the current HELO and TLS state of c.
-func newSession(p *port, c *wire.Conn, v *connState) *session {
+func newSession(p *endpoint, c *wire.Conn, v *connState) *session {
 	helo, extended := c.Helo()
 	ip := ""
 	if v.addr.IsValid() {
@@ -160,12 +158,12 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pending *tracing.Pending) error {
 	if err := s.awaitStore(tracing.With(s.conn.Context(), pending)); err != nil {
 		s.server.metrics.Refused(s.conn.Context(), "unavailable")
-		return queueReply(err)
+		return queueFailureReply(err)
 	}
 	sender, err := mail.ParseAddress(s.qualifySender(from))
 	if err != nil || (!sender.IsNull() && sender.Domain == "") {
 		s.server.metrics.Refused(s.conn.Context(), "syntax")
-		return badSender.reply()
+		return rejectBadSender.reply()
 	}
 	sender, utf8 := encodeUndeclared(sender, opts.UTF8)
 	s.nameErr = nil
@@ -174,7 +172,7 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 	s.tx = &transaction{
 		envelope: mail.Envelope{
 			From:     sender,
-			Return:   parameter.Return(opts.Return),
+			Return:   wire.ConvertReturn(opts.Return),
 			EnvID:    opts.EnvelopeID,
 			EightBit: opts.Body == gosmtp.Body8BitMIME,
 			UTF8:     utf8,
@@ -193,7 +191,7 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		application:    rules.FirstApplication(s.state.effects),
 	}
 	if s.conn.ExtraMailOptions().QueueOnly {
-		s.tx.rules = []string{event.QueueOnly}
+		s.tx.rules = []string{event.QueueOnlyMarker}
 	}
 	s.tx.senderAuth = newSenderAuth(s.tx.policy.Looks.Vouch, s.state.addr, s.client.Helo, sender)
 	s.tx.lookups = s.newInquiry(s.tx.policy)
@@ -224,7 +222,7 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 	address, err := mail.ParseAddress(s.qualifyRecipient(to))
 	if err != nil || address.IsNull() {
 		s.server.metrics.Refused(s.conn.Context(), "syntax")
-		return badRecipient.reply()
+		return rejectBadRecipient.reply()
 	}
 	declared := s.tx.envelope.UTF8
 	address, s.tx.envelope.UTF8 = encodeUndeclared(address, declared)
@@ -273,7 +271,7 @@ func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions)
 
 // newRecipient returns a recipient with the DSN parameters of its RCPT command.
 func newRecipient(a mail.Address, opts *gosmtp.RcptOptions) mail.Recipient {
-	r := mail.Recipient{Address: a, Notify: parameter.Notify(opts.Notify)}
+	r := mail.Recipient{Address: a, Notify: wire.ConvertNotify(opts.Notify)}
 	if opts.OriginalRecipient != "" {
 		r.Original = strings.ToLower(string(opts.OriginalRecipientType)) + ";" + opts.OriginalRecipient
 	}
@@ -326,12 +324,12 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 // rejectReturnPath logs and returns the reply for a forged, expired or untagged return path, or for a failure
 // to check it.
 func (s *session) rejectReturnPath(to mail.Address, err error) error {
-	reply := policyFailed.reply()
+	reply := rejectPolicyFailed.reply()
 	switch {
 	case errors.Is(err, returnpath.ErrForged):
-		reply = forged.reply()
+		reply = rejectForged.reply()
 	case errors.Is(err, returnpath.ErrBackscatter):
-		reply = backscatter.reply()
+		reply = rejectBackscatter.reply()
 	default:
 		s.server.o.Log.Error("policy failed", "stage", "rcpt", "error", err)
 		s.server.metrics.Refused(s.conn.Context(), "policy_error")
@@ -344,8 +342,8 @@ func (s *session) rejectReturnPath(to mail.Address, err error) error {
 }
 
 // policyVariables returns the policy variables for the transaction and the given recipient.
-func (s *session) policyVariables(rcpt mail.Address) *policy.Facts {
-	f := &policy.Facts{
+func (s *session) policyVariables(rcpt mail.Address) *policy.Input {
+	f := &policy.Input{
 		ClientIP:   s.state.addr,
 		ClientName: s.client.Name,
 		Fields:     policy.Fields{Name: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.state.vars, Queries: s.tx.lookups, Connection: s.connectionInfo},

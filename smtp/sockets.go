@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// retiredTime is how long a session may start new transactions after its listener has been removed.
-const retiredTime = 5 * time.Minute
+// retiredListenerGrace is how long a session may start new transactions after its listener has been removed.
+const retiredListenerGrace = 5 * time.Minute
 
 // socket is a listening socket. It stays open while its address is configured, whatever else changes.
 type socket struct {
 	net.Listener
 	// port serves the connections that are accepted from now on.
-	port atomic.Pointer[port]
+	port atomic.Pointer[endpoint]
 }
 
 // listenerState is shared by the successive versions of a listener that keeps its name and address.
@@ -37,7 +37,7 @@ type retirement struct {
 }
 
 // policy returns the policy for the port's sessions.
-func (p *port) policy() *Policy {
+func (p *endpoint) policy() *Policy {
 	current := p.server.policy.Load() // first, because Commit retires a listener before it replaces the policy
 	if r := p.retired.Load(); r != nil {
 		return r.policy
@@ -46,7 +46,7 @@ func (p *port) policy() *Policy {
 }
 
 // isOverdue reports whether the port's sessions must end after their next transaction.
-func (p *port) isOverdue() bool {
+func (p *endpoint) isOverdue() bool {
 	r := p.retired.Load()
 	return r != nil && p.server.o.Now().After(r.deadline)
 }
@@ -57,7 +57,7 @@ type ListenerChange struct {
 	server *Server
 	// ports[i] will serve sockets[i].
 	sockets []*socket
-	ports   []*port
+	ports   []*endpoint
 	// opened holds the new sockets, and closing those that are no longer configured.
 	opened, closing []*socket
 }
@@ -108,8 +108,8 @@ func (c *ListenerChange) keepSocket(l Listener, sameName bool) *socket {
 }
 
 // newPort returns the port that will serve l on k.
-func (s *Server) newPort(l Listener, k *socket) *port {
-	p := &port{Listener: l, server: s, local: k.Addr().Network() == "unix"}
+func (s *Server) newPort(l Listener, k *socket) *endpoint {
+	p := &endpoint{Listener: l, server: s, local: k.Addr().Network() == "unix"}
 	if old := k.port.Load(); old != nil && old.Name == l.Name {
 		p.listenerState = old.listenerState
 		return p
@@ -126,10 +126,10 @@ func (c *ListenerChange) Commit(policy Policy) {
 	s := c.server
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	last := &retirement{policy: s.policy.Load(), deadline: s.o.Now().Add(retiredTime)}
+	last := &retirement{policy: s.policy.Load(), deadline: s.o.Now().Add(retiredListenerGrace)}
 	for _, k := range *s.sockets.Load() {
 		old := k.port.Load()
-		if !slices.ContainsFunc(c.ports, func(p *port) bool { return p.listenerState == old.listenerState }) {
+		if !slices.ContainsFunc(c.ports, func(p *endpoint) bool { return p.listenerState == old.listenerState }) {
 			old.retired.Store(last)
 		}
 	}

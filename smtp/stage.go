@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 )
@@ -22,14 +22,14 @@ type Stage interface {
 	// Decide is called concurrently by many sessions. The client waits for it, so it must return when ctx
 	// ends: after Policy.StageTime, soon after the client disconnects, or when the server stops. An error is a
 	// temporary failure: it is logged and the client gets 451.
-	Decide(ctx context.Context, m *Mail) (Decision, error)
+	Decide(ctx context.Context, m *StageInput) (Decision, error)
 }
 
-// Mail is the input of a stage. It is read-only and valid only during the call.
-type Mail struct {
-	// Facts holds the policy variables. Facts.Rcpt is the recipient being checked, and is null in other
+// StageInput is the input of a stage. It is read-only and valid only during the call.
+type StageInput struct {
+	// Facts holds the policy variables. Input.Rcpt is the recipient being checked, and is null in other
 	// stages.
-	Facts *policy.Facts
+	Facts *policy.Input
 	// Envelope has the recipients accepted so far.
 	Envelope *mail.Envelope
 	// upload holds the content. It is nil before the content has been received.
@@ -38,7 +38,7 @@ type Mail struct {
 	ctx context.Context
 	// edits holds the header edits so far, and header caches the edited header.
 	edits  []mail.HeaderEdit
-	header fields.Header
+	header header.Header
 	// actions holds the per-recipient actions of earlier rules.
 	actions []event.PolicyAction
 	// conn is the connection state. It is set only for the connect stage.
@@ -64,24 +64,24 @@ type Decision struct {
 	Notes []rules.LogEntry
 	// Judged, if not nil, replaces the recipients. It applies only to the content stage.
 	Judged *rules.ContentResult
-	// Header, if not nil, replaces Mail.Header in every outbound copy before signing. New fields are complete
+	// Header, if not nil, replaces StageInput.Header in every outbound copy before signing. New fields are complete
 	// ("Name: value") and are encoded as ASCII if necessary. It applies only to the content stage.
-	Header fields.Header
+	Header header.Header
 }
 
 // OnDisconnect registers f to be called when the connection closes. It has no effect outside the connect stage.
-func (m *Mail) OnDisconnect(f func()) {
+func (m *StageInput) OnDisconnect(f func()) {
 	if m.conn != nil {
 		m.conn.onClose = append(m.conn.onClose, f)
 	}
 }
 
-// errNoContent is returned by Mail.Content before the content stage.
+// errNoContent is returned by StageInput.Content before the content stage.
 var errNoContent = errors.New("the message content is not available at this stage of the SMTP session")
 
 // Content returns a new reader for the client's message, with the header edits made before this stage. It
 // streams from the queue's spool, so a stage need not hold the message in memory.
-func (m *Mail) Content() (io.Reader, error) {
+func (m *StageInput) Content() (io.Reader, error) {
 	if m.upload == nil {
 		return nil, errNoContent
 	}
@@ -89,7 +89,7 @@ func (m *Mail) Content() (io.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fields.Edited(&contextReader{m.ctx, content}, m.edits), nil
+	return header.ApplyEdits(&contextReader{m.ctx, content}, m.edits), nil
 }
 
 // contextReader is a reader that fails once its context has ended.
@@ -108,7 +108,7 @@ func (r *contextReader) Read(b []byte) (int, error) {
 
 // Header returns a copy of the header of Content. A header over 1 MiB is an error, which Decide should return
 // so that the message is rejected.
-func (m *Mail) Header() (fields.Header, error) {
+func (m *StageInput) Header() (header.Header, error) {
 	if m.header == nil {
 		content, err := m.Content()
 		if err != nil {
@@ -123,12 +123,12 @@ func (m *Mail) Header() (fields.Header, error) {
 }
 
 // readHeader parses the header at the start of content. Its buffer is small, because it is allocated for each message.
-func readHeader(content io.Reader) (fields.Header, error) {
-	return fields.Read(bufio.NewReaderSize(content, 512), maxHeaderBytes)
+func readHeader(content io.Reader) (header.Header, error) {
+	return header.Read(bufio.NewReaderSize(content, 512), maxHeaderBytes)
 }
 
 // setEdits replaces the header edits and clears the cached header.
-func (m *Mail) setEdits(edits []mail.HeaderEdit) {
+func (m *StageInput) setEdits(edits []mail.HeaderEdit) {
 	m.edits = edits
 	m.header = nil
 }
@@ -138,7 +138,7 @@ func (m *Mail) setEdits(edits []mail.HeaderEdit) {
 type Rules []rules.Rule
 
 // Decide implements Stage.
-func (r Rules) Decide(_ context.Context, m *Mail) (Decision, error) {
+func (r Rules) Decide(_ context.Context, m *StageInput) (Decision, error) {
 	o, err := rules.Decide(r, m.Facts, m.explain)
 	return Decision{Decision: o.Decision, IfTaken: o.IfTaken, IfRefused: o.IfRefused, Said: o.Said, Vars: o.Vars, Delay: o.Delay, Notes: o.Notes}, err
 }
@@ -147,15 +147,15 @@ func (r Rules) Decide(_ context.Context, m *Mail) (Decision, error) {
 type ContentRules []rules.Rule
 
 // Decide implements Stage.
-func (r ContentRules) Decide(ctx context.Context, m *Mail) (Decision, error) {
+func (r ContentRules) Decide(ctx context.Context, m *StageInput) (Decision, error) {
 	result, err := rules.EvaluateContent(ctx, r, m.Facts, rules.Message{Recipients: m.Envelope.Recipients, Treatments: m.actions}, m.explain)
 	return Decision{Decision: result.Decision, Delay: result.Delay, Notes: result.Notes, Judged: &result}, err
 }
 
 const (
-	// defaultStageTime is the default of Policy.StageTime. A client waits ten minutes for the reply to its
+	// defaultStageTimeout is the default of Policy.StageTime. A client waits ten minutes for the reply to its
 	// message and five for the reply to RCPT (RFC 5321, section 4.5.3.2).
-	defaultStageTime = time.Minute
+	defaultStageTimeout = time.Minute
 	// maxHeaderBytes is the size of the largest header that stages can read.
 	maxHeaderBytes = 1 << 20
 	// maxAddedBytes and maxEdits limit the header edits, which are stored in the message's event.

@@ -15,22 +15,24 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc"
-	"quorumta/internal/policy"
+	"quorumta/delivery/transport/smtpclient"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/policy"
 	"quorumta/smtp"
 )
 
 // stage adapts a function to a stage.
-type stage func(context.Context, *smtp.Mail) (smtp.Decision, error)
+type stage func(context.Context, *smtp.StageInput) (smtp.Decision, error)
 
-func (s stage) Decide(ctx context.Context, m *smtp.Mail) (smtp.Decision, error) { return s(ctx, m) }
+func (s stage) Decide(ctx context.Context, m *smtp.StageInput) (smtp.Decision, error) {
+	return s(ctx, m)
+}
 
 // markingStage is a stage that marks messages with a certain word anywhere in their body and removes an internal
 // field. It leaves other messages alone.
 func markingStage(word string) stage {
-	return func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+	return func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 		content, err := m.Content()
 		if err != nil {
 			return smtp.Decision{}, err
@@ -68,7 +70,7 @@ func (h *testServer) deliver(to *testServer) {
 	}
 	d, err := delivery.New(delivery.Options{
 		Process: h.queue.Process(), Queue: h.queue, Rules: delivery.Rules{Router: table, Retry: rules},
-		Sites: site.Options{SMTP: smtpc.Options{Hostname: "relay1.example.com"}}, Log: slog.New(slog.NewTextHandler(h.log, nil)),
+		Sites: site.Options{SMTP: smtpclient.Options{Hostname: "relay1.example.com"}}, Log: slog.New(slog.NewTextHandler(h.log, nil)),
 	})
 	if err != nil {
 		h.t.Fatal(err)
@@ -148,7 +150,7 @@ func TestHeaderEditsLeaveStoredContentUnchanged(t *testing.T) {
 func TestStageRefusesAfterTheDot(t *testing.T) {
 	var do atomic.Value
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Content = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+		o.Policy.Content = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 			if m.Facts.Size < 10 || len(m.Envelope.Recipients) != 1 {
 				t.Errorf("the stage saw %d octets to %v, want at least 10 to one recipient", m.Facts.Size, m.Envelope.Recipients)
 			}
@@ -192,24 +194,24 @@ func TestFailingStageDefersMail(t *testing.T) {
 		want  string
 		log   string
 	}{
-		"slow": {func(ctx context.Context, _ *smtp.Mail) (smtp.Decision, error) {
+		"slow": {func(ctx context.Context, _ *smtp.StageInput) (smtp.Decision, error) {
 			<-ctx.Done()
 			return smtp.Decision{}, ctx.Err()
 		}, "451 4.3.5", "deadline exceeded"},
-		"broken": {func(context.Context, *smtp.Mail) (smtp.Decision, error) {
+		"broken": {func(context.Context, *smtp.StageInput) (smtp.Decision, error) {
 			return smtp.Decision{}, errors.New("no filter")
 		}, "451 4.3.5", "no filter"},
-		"adds no field": {func(context.Context, *smtp.Mail) (smtp.Decision, error) {
+		"adds no field": {func(context.Context, *smtp.StageInput) (smtp.Decision, error) {
 			return smtp.Decision{Header: header.Header{"spam"}}, nil
 		}, "451 4.3.5", "is not a valid header field"},
-		"adds too much": {func(context.Context, *smtp.Mail) (smtp.Decision, error) {
+		"adds too much": {func(context.Context, *smtp.StageInput) (smtp.Decision, error) {
 			return smtp.Decision{Header: header.Header{header.Field("X-Much: " + strings.Repeat("x", 1<<17))}}, nil
 		}, "451 4.3.5", "bytes to the header"},
-		"long header": {func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+		"long header": {func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 			_, err := m.Header()
 			return smtp.Decision{}, err
 		}, "554 5.6.0", ""},
-		"takes out too much": {func(context.Context, *smtp.Mail) (smtp.Decision, error) {
+		"takes out too much": {func(context.Context, *smtp.StageInput) (smtp.Decision, error) {
 			return smtp.Decision{Header: header.Header{}}, nil
 		}, "554 5.6.0", ""},
 	} {
@@ -262,7 +264,7 @@ func TestHeaderChangesWaitForTheUpgrade(t *testing.T) {
 // A recipient stage has no content, and recipients that it does not accept are rejected.
 func TestCustomStageDecidesRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
+		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 			if _, err := m.Content(); err == nil {
 				t.Error("Content() succeeded in a recipient stage, want an error")
 			}

@@ -9,19 +9,17 @@ import (
 	"strings"
 	"sync"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/system/excerpt"
+	"quorumta/internal/textutil"
 	"quorumta/mail"
-	"quorumta/mail/encoded"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
+	"quorumta/policy"
 	"quorumta/queue/event"
-	"quorumta/smtp/watch"
 )
 
 // This file confines the subjects that Policy.Subjects excludes to the message content.
 
 // subjectInputs are the recorded inputs that contain the subject. Outlook repeats it in Thread-Topic.
-var subjectInputs = []string{inField + "subject", inField + "thread-topic", policy.SubjectInput, policy.FieldsInput, policy.AttachedFieldsInput}
+var subjectInputs = []string{inputFieldPrefix + "subject", inputFieldPrefix + "thread-topic", policy.SubjectInput, policy.FieldsInput, policy.AttachedFieldsInput}
 
 // minRedactedLen is the length of the shortest subject that is removed from other text. A shorter one would
 // match by chance.
@@ -35,14 +33,14 @@ func (t *transaction) capturingSubject(read func() (string, error)) func() (stri
 	return func() (string, error) {
 		subject, err := read()
 		if len(subject) >= minRedactedLen {
-			t.recorded.readSubject = excerpt.NewSource(subject)
+			t.recorded.readSubject = textutil.NewExcerptSource(subject)
 		}
 		return subject, err
 	}
 }
 
 // captureHeader saves what recordsSubject and redactSubject need from head, the first bytes of the content.
-func (t *transaction) captureHeader(head []byte, h *watch.Header) {
+func (t *transaction) captureHeader(head []byte, h *HeaderScanner) {
 	if t.policy.Subjects == nil {
 		return
 	}
@@ -66,7 +64,7 @@ func (s *session) recordsSubject(t *transaction) bool {
 		if t.recorded.head == nil {
 			return nil, errors.New("the header is incomplete or too long")
 		}
-		return fields.ValuesByName(t.recorded.head), nil
+		return header.ValuesByName(t.recorded.head), nil
 	})
 	recipients := slices.Clone(t.recorded.givenRecipients)
 	for _, r := range t.envelope.Recipients {
@@ -110,7 +108,7 @@ func (s *session) redactSubject(text string) string {
 		return text
 	}
 	redacted := t.recorded.readSubject.Replace(text, subjectPlaceholder)
-	for _, form := range []string{t.recorded.subject, encoded.Words(t.recorded.subject)} {
+	for _, form := range []string{t.recorded.subject, header.DecodeWords(t.recorded.subject)} {
 		if len(form) >= minRedactedLen {
 			redacted = strings.ReplaceAll(redacted, form, subjectPlaceholder)
 		}
@@ -144,12 +142,12 @@ func (t *transaction) embedSubjectChanges(a *inboundStream, edits []mail.HeaderE
 		above = ""
 		below = edits
 	}
-	content, err := (&Mail{upload: a, ctx: t.trace.ctx, edits: below}).Content()
+	content, err := (&StageInput{upload: a, ctx: t.trace.ctx, edits: below}).Content()
 	if err != nil {
 		return nil, err
 	}
 	body := bufio.NewReader(content)
-	h, err := fields.Read(body, maxHeaderBytes+maxAddedBytes)
+	h, err := header.Read(body, maxHeaderBytes+maxAddedBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -168,11 +166,11 @@ func (t *transaction) embedSubjectChanges(a *inboundStream, edits []mail.HeaderE
 
 // applySubjectActions returns h with the subject that rules have set, and deletes these changes from the policy
 // actions. It changes nothing unless all recipients would get the same subject either way.
-func (t *transaction) applySubjectActions(h fields.Header) fields.Header {
-	var added []fields.Field
+func (t *transaction) applySubjectActions(h header.Header) header.Header {
+	var added []header.Field
 	for _, x := range t.actions.List {
 		for _, line := range x.Handling.Add {
-			if f, ok := fields.Parse(line, t.envelope.UTF8); ok && t.repeatsSubject(line) {
+			if f, ok := header.ParseField(line, t.envelope.UTF8); ok && t.repeatsSubject(line) {
 				added = append(added, f)
 			}
 		}
@@ -182,7 +180,7 @@ func (t *transaction) applySubjectActions(h fields.Header) fields.Header {
 	for _, x := range t.actions.List {
 		removes := slices.ContainsFunc(x.Handling.Remove, isName)
 		forSome := len(x.Recipients) > 0 && len(x.Recipients) < len(t.envelope.Recipients)
-		byPattern := fields.Select(slices.DeleteFunc(slices.Clone(x.Handling.Remove), isName))
+		byPattern := header.FieldMatcher(slices.DeleteFunc(slices.Clone(x.Handling.Remove), isName))
 		if (forSome && (removes || t.addsSubject(x))) || slices.ContainsFunc(added, byPattern) {
 			return h
 		}
@@ -193,7 +191,7 @@ func (t *transaction) applySubjectActions(h fields.Header) fields.Header {
 		x.Add = slices.DeleteFunc(slices.Clone(x.Add), t.repeatsSubject)
 		x.Remove = slices.DeleteFunc(slices.Clone(x.Remove), isName)
 	}
-	return append(slices.DeleteFunc(h, func(f fields.Field) bool { return removed && f.Is("Subject") }), added...)
+	return append(slices.DeleteFunc(h, func(f header.Field) bool { return removed && f.Is("Subject") }), added...)
 }
 
 // addsSubject reports whether a policy action adds a field that repeats the subject.
@@ -208,6 +206,6 @@ func (t *transaction) repeatsSubject(field string) bool {
 
 // hasSubject reports whether text, which consists of header fields, has a Subject field.
 func hasSubject(text string) bool {
-	_, found := fields.ValuesByName([]byte(text))["subject"]
+	_, found := header.ValuesByName([]byte(text))["subject"]
 	return found
 }

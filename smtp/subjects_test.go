@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/filter"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 )
@@ -21,7 +21,7 @@ const (
 // openWithSubjects starts a server that records subjects under a condition, and whose rules read the subject.
 func openWithSubjects(t *testing.T, condition string, change func(*smtp.Options)) *testServer {
 	return open(t, func(o *smtp.Options) {
-		reads, err := o.Policy.Env.Condition(`fields.exists(f, f.contains("never")) || header["Subject"] == "never"`, policy.ContentFacts()...)
+		reads, err := o.Policy.Env.Condition(`fields.exists(f, f.contains("never")) || header["Subject"] == "never"`, policy.ContentStageGroups()...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,11 +101,11 @@ func TestJournalReportOfUnrecordedSubject(t *testing.T) {
 }
 
 func TestRejectionOfUnrecordedSubject(t *testing.T) {
-	refusals := make(chan smtp.Refusal, 1)
+	refusals := make(chan smtp.Rejection, 1)
 	h := openWithSubjects(t, "false", func(o *smtp.Options) {
 		quoting := mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Unwanted: Your code is " + secretCode}
 		o.Policy.Content = append(o.Policy.Content.(smtp.ContentRules), rules.Rule{Name: "quotes", Do: policy.Reject, Reply: quoting})
-		o.Refused = func(r smtp.Refusal) { refusals <- r }
+		o.Refused = func(r smtp.Rejection) { refusals <- r }
 	})
 	h.dialAndGreet().sendTo(codeMessage, "550 5.7.1 Unwanted: Your code is "+secretCode, "bob")
 	if got := fmt.Sprintf("%+v", <-refusals) + h.log.String(); strings.Contains(got, secretCode) || strings.Count(got, "Unwanted: [subject]") != 2 {
@@ -115,15 +115,15 @@ func TestRejectionOfUnrecordedSubject(t *testing.T) {
 
 func TestChangedSubjectStaysInTheContent(t *testing.T) {
 	tagging := func(o *smtp.Options) {
-		field, err := o.Policy.Env.Template(`Subject: [TAG] ${header["Subject"]}`, policy.ContentFacts()...)
+		field, err := o.Policy.Env.Template(`Subject: [TAG] ${header["Subject"]}`, policy.ContentStageGroups()...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Policy.Content = smtp.ContentRules{{Name: "tag", Effects: rules.Effects{Add: []rules.Field{{Written: field}}, Remove: []string{"Subject", "X-Kind"}}}}
+		o.Policy.Content = smtp.ContentRules{{Name: "tag", Effects: rules.Effects{Add: []rules.HeaderField{{Written: field}}, Remove: []string{"Subject", "X-Kind"}}}}
 	}
 	filtering := func(o *smtp.Options) {
 		o.Policy.Looks.Filters = filter.Chain{{Name: "tag", Modifies: true, Filter: &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
-			return filter.Finding{Edits: []filter.Edit{{Do: filter.Replace, At: 1, Name: "Subject", Value: " [TAG] Your code is " + secretCode}}}, nil
+			return filter.Finding{Edits: []filter.Edit{{Do: filter.EditReplace, At: 1, Name: "Subject", Value: " [TAG] Your code is " + secretCode}}}, nil
 		}}}}
 	}
 	for name, change := range map[string]func(*smtp.Options){"rule": tagging, "filter": filtering} {
@@ -149,7 +149,7 @@ var encodedCodeMessage = "From: <a@example.net>\r\nSubject: =?iso-8859-1?q?F=FCr
 
 // ruleReadingSubject returns a content rule that matches encodedCodeMessage.
 func ruleReadingSubject(t *testing.T, env *policy.Env) rules.Rule {
-	c, err := env.Condition(`message.subject.startsWith("Für Sie and")`, policy.ContentFacts()...)
+	c, err := env.Condition(`message.subject.startsWith("Für Sie and")`, policy.ContentStageGroups()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func ruleReadingSubject(t *testing.T, env *policy.Env) rules.Rule {
 }
 
 func contentTemplate(t *testing.T, env *policy.Env, text string) *policy.Template {
-	template, err := env.Template(text, policy.ContentFacts()...)
+	template, err := env.Template(text, policy.ContentStageGroups()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestDecodedSubjectIsRecordedOnlyIfAllowed(t *testing.T) {
 		h := openWithSubjects(t, condition, func(o *smtp.Options) {
 			r := ruleReadingSubject(t, o.Policy.Env)
 			r.Do = policy.Hold
-			r.Effects.Add = []rules.Field{{Written: contentTemplate(t, o.Policy.Env, "X-Original: ${message.subject}")}}
+			r.Effects.Add = []rules.HeaderField{{Written: contentTemplate(t, o.Policy.Env, "X-Original: ${message.subject}")}}
 			o.Policy.Content, o.Policy.Looks.Kept = smtp.ContentRules{r}, nil
 		})
 		id := idOf(t, h.dialAndGreet().sendTo(encodedCodeMessage, "250", "bob"))
@@ -185,14 +185,14 @@ func TestDecodedSubjectIsRecordedOnlyIfAllowed(t *testing.T) {
 
 func TestReplyThatQuotesDecodedSubject(t *testing.T) {
 	for _, quote := range []string{"message.subject", "message.subject.lowerAscii()", "message.subject.substring(300, 330)"} {
-		refusals := make(chan smtp.Refusal, 1)
+		refusals := make(chan smtp.Rejection, 1)
 		var live smtp.Options
 		h := openWithSubjects(t, "false", func(o *smtp.Options) {
 			r := ruleReadingSubject(t, o.Policy.Env)
 			r.Do, r.Reply = policy.Reject, mail.Reply{Code: 550, Enhanced: "5.7.1"}
 			r.Words = contentTemplate(t, o.Policy.Env, "Unwanted: ${"+quote+"}")
 			o.Policy.Content = smtp.ContentRules{r}
-			o.Refused = func(r smtp.Refusal) { refusals <- r }
+			o.Refused = func(r smtp.Rejection) { refusals <- r }
 			live = *o
 		})
 		hasCode := func(text string) bool { return strings.Contains(strings.ToUpper(text), secretCode) }
@@ -207,7 +207,7 @@ func TestReplyThatQuotesDecodedSubject(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := smtp.Recorded{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}
+		m := smtp.RecordedMail{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}
 		if got := replayer.Replay(t.Context(), &m).Named[0]; got.Unknown != "message.subject" {
 			t.Errorf("%s: the replay without content gives %+v, want an unknown result", quote, got)
 		}
@@ -236,7 +236,7 @@ func TestReplayDecodesRecordedSubject(t *testing.T) {
 		encodedCodeMessage: "message.subject",
 	} {
 		a := h.accepted(idOf(t, c.sendTo(content, "250", "b")))
-		m := smtp.Recorded{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.Inputs(a.Inputs), Subject: a.Subject}
+		m := smtp.RecordedMail{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.RecordedInput(a.Inputs), Subject: a.Subject}
 		if n := replayer.Replay(t.Context(), &m).Named[0]; string(n.Do)+n.Unknown != want {
 			t.Errorf("%.40q: %+v, want %s", content, n, want)
 		}

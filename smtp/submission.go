@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/policy/submission"
 	"quorumta/mail"
-	fields "quorumta/mail/header"
+	"quorumta/mail/header"
+	"quorumta/mail/submission"
 )
 
 // Submission configures the completion of messages that a listener's clients compose rather than relay.
@@ -31,7 +31,7 @@ type Submission struct {
 }
 
 // submissionRules returns the rules that complete a client's mail, or nil if its mail is relayed.
-func (p *port) submissionRules(client netip.Addr) *submission.Rules {
+func (p *endpoint) submissionRules(client netip.Addr) *submission.Rules {
 	s := p.Submission
 	if s == nil || p.isInNetwork(client, p.Own.Strict) {
 		return nil
@@ -87,7 +87,7 @@ func mentionsBlindCopies(head []byte) bool {
 }
 
 // commandSettings returns the settings for a client's local account, or the zero value if it has none.
-func (p *port) commandSettings(client *connState) submission.Command {
+func (p *endpoint) commandSettings(client *connState) submission.Command {
 	if p.Submission == nil {
 		return submission.Command{}
 	}
@@ -128,13 +128,13 @@ func (s *session) hideClient(received []byte) []byte {
 }
 
 // completeHeader applies the submission edits to m before filters and rules read its header.
-func (s *session) completeHeader(m *Mail) error {
+func (s *session) completeHeader(m *StageInput) error {
 	if !s.mayEditHeader() {
 		return nil
 	}
 	if s.tx.completed == nil { // the header did not fit in the first chunk
 		h, err := m.Header()
-		if s.submission == nil && errors.Is(err, fields.ErrTooLong) {
+		if s.submission == nil && errors.Is(err, header.ErrTooLong) {
 			return nil // a script has sent text without a header
 		}
 		if err == nil {
@@ -149,7 +149,7 @@ func (s *session) completeHeader(m *Mail) error {
 }
 
 // computeSubmissionEdits stores in the transaction the edits that complete the header h.
-func (s *session) computeSubmissionEdits(h fields.Header) error {
+func (s *session) computeSubmissionEdits(h header.Header) error {
 	rules := *s.headerRules()
 	rules.Bare = rules.Bare || (rules.HeaderOnly && h.Get("From") != "" && s.tx.hasOnlyRecipientsIn(s.port.Submission.UnqualifiedFor))
 	completed := rules.Header(h, s.submissionOrigin())
@@ -198,7 +198,7 @@ func (t *transaction) withCompletedHeader(head []byte) []byte {
 		return head
 	}
 	var b bytes.Buffer
-	_, _ = b.ReadFrom(fields.Edited(bytes.NewReader(head), t.completed)) // reads from memory
+	_, _ = b.ReadFrom(header.ApplyEdits(bytes.NewReader(head), t.completed)) // reads from memory
 	return b.Bytes()
 }
 
@@ -211,7 +211,7 @@ func (s *session) submissionOrigin() submission.Origin {
 }
 
 // unedited returns a copy of m with the header as the client sent it.
-func (m *Mail) unedited() *Mail {
+func (m *StageInput) unedited() *StageInput {
 	as := *m
 	as.setEdits(nil)
 	return &as

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy/submission"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/mail/submission"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/smtptest"
@@ -20,7 +20,7 @@ import (
 func (h *testServer) outgoingHeader(id mail.MessageID) header.Header {
 	h.t.Helper()
 	_, stored := h.message(id)
-	all, err := header.Read(bufio.NewReader(header.Edited(strings.NewReader(stored), h.accepted(id).Header)), 1<<20)
+	all, err := header.Read(bufio.NewReader(header.ApplyEdits(strings.NewReader(stored), h.accepted(id).Header)), 1<<20)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -94,14 +94,14 @@ var written = []string{
 
 // TestSubmissionAsPostfix and TestSubmissionAsExim check that we complete messages as these servers do.
 func TestSubmissionAsPostfix(t *testing.T) {
-	completesAs(t, smtptest.Postfix(t, "", "myorigin = $myhostname", "local_header_rewrite_clients = permit_mynetworks"))
+	completesAs(t, smtptest.StartPostfix(t, "", "myorigin = $myhostname", "local_header_rewrite_clients = permit_mynetworks"))
 }
 
 func TestSubmissionAsExim(t *testing.T) {
-	completesAs(t, smtptest.Exim(t, "", "acl_smtp_mail = accept control = submission/sender_retain\nsender_unqualified_hosts = *\nrecipient_unqualified_hosts = *"))
+	completesAs(t, smtptest.StartExim(t, "", "acl_smtp_mail = accept control = submission/sender_retain\nsender_unqualified_hosts = *\nrecipient_unqualified_hosts = *"))
 }
 
-func completesAs(t *testing.T, peer *smtptest.Server) {
+func completesAs(t *testing.T, peer *smtptest.ExternalServer) {
 	h := open(t, func(o *smtp.Options) {
 		o.Listeners[0].Submission = &smtp.Submission{Rules: submission.Rules{Domain: smtptest.Domain}}
 		o.Policy = testPolicy(t, "true")

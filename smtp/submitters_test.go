@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/smtp/smtptest"
 )
 
@@ -52,7 +52,7 @@ const (
 
 // Common mail clients verify our certificate, authenticate and send.
 func TestClientsLogIn(t *testing.T) {
-	cert, key := smtptest.Pair(t, "localhost")
+	cert, key := smtptest.WriteKeyPair(t, "localhost")
 	file := filepath.Join(t.TempDir(), "letter")
 	if err := os.WriteFile(file, []byte(letter), 0o600); err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestClientsLogIn(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			program := testenv.Program(t, x.debian, name, x.try...)
+			program := testenv.RequireProgram(t, x.debian, name, x.try...)
 			checkClientLogin(t, cert, key, func(starttls, implicit string) *exec.Cmd {
 				cmd := exec.CommandContext(t.Context(), program, x.args(starttls, implicit)...)
 				cmd.Stdin = strings.NewReader(letter)
@@ -95,8 +95,8 @@ func TestClientsLogIn(t *testing.T) {
 
 // nodemailer comes from npm, because Debian has no package for it.
 func TestNodemailerLogsIn(t *testing.T) {
-	modules := testenv.NPM(t, "nodemailer@7")
-	cert, key := smtptest.Pair(t, "localhost")
+	modules := testenv.InstallNPMPackage(t, "nodemailer@7")
+	cert, key := smtptest.WriteKeyPair(t, "localhost")
 	checkClientLogin(t, cert, key, func(port, _ string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "node", "-e", nodeClient, port, cert)
 		cmd.Env = append(os.Environ(), "NODE_PATH="+modules)
@@ -136,13 +136,13 @@ func (h *testServer) checkSubmitted(by string) {
 }
 
 func TestPostfixAndEximRelayWithLogin(t *testing.T) {
-	for name, start := range map[string]func(*testing.T, string) *smtptest.Server{
-		"Postfix": func(t *testing.T, relay string) *smtptest.Server {
-			return smtptest.Postfix(t, relay, "smtp_sasl_auth_enable = yes", "smtp_sasl_password_maps = static:ann@them.example:sesame",
+	for name, start := range map[string]func(*testing.T, string) *smtptest.ExternalServer{
+		"Postfix": func(t *testing.T, relay string) *smtptest.ExternalServer {
+			return smtptest.StartPostfix(t, relay, "smtp_sasl_auth_enable = yes", "smtp_sasl_password_maps = static:ann@them.example:sesame",
 				"smtp_sasl_security_options = noanonymous", "smtp_tls_security_level = encrypt")
 		},
-		"Exim": func(t *testing.T, relay string) *smtptest.Server {
-			return smtptest.Exim(t, relay, "", "plain:\n  driver = plaintext\n  public_name = PLAIN\n  client_send = ^ann@them.example^sesame\n")
+		"Exim": func(t *testing.T, relay string) *smtptest.ExternalServer {
+			return smtptest.StartExim(t, relay, "", "plain:\n  driver = plaintext\n  public_name = PLAIN\n  client_send = ^ann@them.example^sesame\n")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

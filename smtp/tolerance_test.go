@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy/submission"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/mail/submission"
 	"quorumta/queue/event"
 	"quorumta/smtp"
 	"quorumta/smtp/smtptest"
@@ -30,8 +30,8 @@ func openSubmission(t *testing.T, change func(*smtp.Options)) *testServer {
 // outgoingBody returns the body of a message as it will be delivered, with LF line endings.
 func (h *testServer) outgoingBody(id mail.MessageID) string {
 	_, stored := h.message(id)
-	all, _ := io.ReadAll(header.Edited(strings.NewReader(stored), h.accepted(id).Header)) // reads from memory
-	return smtptest.Body(strings.ReplaceAll(string(all), "\r\n", "\n"))
+	all, _ := io.ReadAll(header.ApplyEdits(strings.NewReader(stored), h.accepted(id).Header)) // reads from memory
+	return smtptest.MessageBody(strings.ReplaceAll(string(all), "\r\n", "\n"))
 }
 
 // playDialogue sends lines on a new connection. It returns the last reply and true, or the first rejection.
@@ -88,7 +88,7 @@ func sloppyDialogue(random *rand.Rand, n int) (lines []string, strict bool) {
 // A submission listener accepts every generated dialogue that Postfix accepts, with the same envelope and body.
 // A public listener accepts only the valid ones.
 func TestSloppyDialoguesAsPostfix(t *testing.T) {
-	postfix := smtptest.Postfix(t, "", "myorigin = $myhostname", "in_flow_delay = 0")
+	postfix := smtptest.StartPostfix(t, "", "myorigin = $myhostname", "in_flow_delay = 0")
 	tolerant, public := openSubmission(t, nil), open(t, func(o *smtp.Options) { o.Policy = testPolicy(t, "true") })
 	random, ours, dialogues := rand.New(rand.NewPCG(1, 2)), map[string]string{}, map[string][]string{}
 	const count = 400
@@ -117,7 +117,7 @@ func TestSloppyDialoguesAsPostfix(t *testing.T) {
 	for _, text := range postfix.Arrivals(t, len(ours)) {
 		fields := header.ValuesByName([]byte(text))
 		to := fields["delivered-to"]
-		if theirs := fmt.Sprintf("%s %q", fields["return-path"], smtptest.Body(text)); ours[to] != theirs {
+		if theirs := fmt.Sprintf("%s %q", fields["return-path"], smtptest.MessageBody(text)); ours[to] != theirs {
 			t.Errorf("%q: we send %s to %s, but Postfix delivers %s", dialogues[to], ours[to], to, theirs)
 		}
 	}
@@ -160,7 +160,7 @@ func TestLongLinesOfTrustedClientsAreMarked(t *testing.T) {
 	}{{"loopback", 998, false}, {"loopback", 999, true}, {"loopback", 1_100_000, true}, {"nobody", 999, false}} {
 		h := openSubmission(t, func(o *smtp.Options) { o.Listeners[0].Submission.From = c.from })
 		id := h.dialAndGreet().send("Subject: x\r\n\r\n" + strings.Repeat("x", c.length) + "\r\n")
-		if got := slices.Contains(h.accepted(id).Rules, event.LongLines); got != c.want {
+		if got := slices.Contains(h.accepted(id).Rules, event.LongLinesMarker); got != c.want {
 			t.Errorf("with submission from %s, a line of %d octets is marked = %t, want %t", c.from, c.length, got, c.want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -49,7 +49,7 @@ func (s *session) tracedContext() context.Context {
 }
 
 // decideTraced runs decideWithTimeout within the span of a stage, which the caller must pass to endStageSpan.
-func (s *session) decideTraced(ctx context.Context, name string, stage Stage, m *Mail) (Decision, trace.Span, error) {
+func (s *session) decideTraced(ctx context.Context, name string, stage Stage, m *StageInput) (Decision, trace.Span, error) {
 	spanName := spanRcpt
 	if name == stageContent {
 		spanName = spanContent

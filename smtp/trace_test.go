@@ -13,8 +13,8 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"quorumta/internal/policy/filter"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
+	"quorumta/policy/filter"
 	"quorumta/smtp"
 )
 

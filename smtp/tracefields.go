@@ -12,7 +12,7 @@ const maxTraceField = 8 << 10
 // propagation.TextMapCarrier.
 type traceFields struct {
 	head []byte
-	// traceparent has already been found by watch.Header, so most messages need no second scan.
+	// traceparent has already been found by HeaderScanner, so most messages need no second scan.
 	traceparent string
 }
 

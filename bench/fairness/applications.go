@@ -14,13 +14,13 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
 	"quorumta/bench/sink"
-	"quorumta/bench/trial"
 )
 
-// Applications holds the flags of the scenario in which two applications share a slow destination.
-type Applications struct {
+// ApplicationFlags holds the flags of the scenario in which two applications share a slow destination.
+type ApplicationFlags struct {
 	Backlog     int64         `help:"Messages that the first application keeps queued." default:"100000"`
 	Connections string        `help:"Comma-separated connection limits of the shared destination. The failover and Postfix use the last." default:"1,2,20"`
 	Delay       time.Duration `help:"Time that the shared destination takes per message." default:"100ms"`
@@ -30,7 +30,7 @@ type Applications struct {
 }
 
 // limits returns the connection limits. One that is not a number is 0.
-func (a Applications) limits() (all []int) {
+func (a ApplicationFlags) limits() (all []int) {
 	for text := range strings.SplitSeq(a.Connections, ",") {
 		n, _ := strconv.Atoi(text)
 		all = append(all, n)
@@ -41,7 +41,7 @@ func (a Applications) limits() (all []int) {
 // The targets: the second application's p99 delay, and how busy the destination must be.
 const (
 	maxSharedDelay = time.Second
-	minBusy        = 0.95
+	minUtilization = 0.95
 )
 
 // The applications have no name or priority, and use the same sender. Only their client addresses differ.
@@ -53,8 +53,8 @@ const (
 // lateGrace is how long after a measurement the second application's mail may still arrive.
 const lateGrace = 3 * time.Second
 
-// sharing is the result of one measurement.
-type sharing struct {
+// sharingResult is the result of one measurement.
+type sharingResult struct {
 	name        string
 	connections int
 	// sent counts the second application's acknowledged messages. delays lists the times from the 250 to the end of
@@ -68,7 +68,7 @@ type sharing struct {
 }
 
 // percentile returns a percentile of the delays, or false if that message was not delivered.
-func (s sharing) percentile(p int) (time.Duration, bool) {
+func (s sharingResult) percentile(p int) (time.Duration, bool) {
 	rank := (s.sent*p + 99) / 100
 	if rank == 0 || rank > len(s.delays) {
 		return 0, false
@@ -77,13 +77,13 @@ func (s sharing) percentile(p int) (time.Duration, bool) {
 }
 
 // meetsTargets reports whether the second application was served promptly and the destination kept busy.
-func (s sharing) meetsTargets() bool {
+func (s sharingResult) meetsTargets() bool {
 	p99, delivered := s.percentile(99)
-	return delivered && p99 <= maxSharedDelay && s.busy >= minBusy
+	return delivered && p99 <= maxSharedDelay && s.busy >= minUtilization
 }
 
 // printSharing writes a table of the measurements.
-func printSharing(w io.Writer, all []sharing) error {
+func printSharing(w io.Writer, all []sharingResult) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "SECOND APPLICATION\tCONNECTIONS\tDELIVERED\tP50\tP99\tDESTINATION BUSY\tTARGETS MET")
 	for _, s := range all {
@@ -97,7 +97,7 @@ func printSharing(w io.Writer, all []sharing) error {
 		}
 		fmt.Fprintf(t, "%.1f %%\t%v\n", 100*s.busy, s.meetsTargets())
 	}
-	fmt.Fprintf(t, "\ntargets: p99 within %v, and the destination at least %.0f %% busy\n", maxSharedDelay, 100*minBusy)
+	fmt.Fprintf(t, "\ntargets: p99 within %v, and the destination at least %.0f %% busy\n", maxSharedDelay, 100*minUtilization)
 	return t.Flush()
 }
 
@@ -108,12 +108,12 @@ func (c *Command) runApplications(ctx context.Context) error {
 	}
 	all, err := c.measureCluster(ctx)
 	if err == nil && c.Postfix {
-		var s sharing
+		var s sharingResult
 		if s, err = c.measurePostfix(ctx); err == nil {
 			all = append(all, s)
 		}
 	}
-	if slices.ContainsFunc(all, func(s sharing) bool { return !s.reference && !s.meetsTargets() }) {
+	if slices.ContainsFunc(all, func(s sharingResult) bool { return !s.reference && !s.meetsTargets() }) {
 		err = errors.Join(err, errors.New("a measurement of two applications missed its targets"))
 	}
 	return errors.Join(printSharing(os.Stdout, all), err)
@@ -121,7 +121,7 @@ func (c *Command) runApplications(ctx context.Context) error {
 
 // sharedRelay is a relay under test, with its slow destination.
 type sharedRelay struct {
-	*Applications
+	*ApplicationFlags
 	targets []string
 	sink    *sink.Sink
 	// accepted counts the acknowledged messages of both applications.
@@ -166,7 +166,7 @@ func (r *sharedRelay) fill(ctx context.Context) error {
 
 // measure sends the second application's mail, one message a second through each node, while the first replaces
 // what the destination can take.
-func (r *sharedRelay) measure(ctx context.Context, name string, connections int) (sharing, error) {
+func (r *sharedRelay) measure(ctx context.Context, name string, connections int) (sharingResult, error) {
 	var bulk map[string]time.Time
 	var bulkErr error
 	var loads sync.WaitGroup
@@ -176,13 +176,13 @@ func (r *sharedRelay) measure(ctx context.Context, name string, connections int)
 		bulk, bulkErr = r.send(ctx, load.Options{Sessions: 4 * nodes, Rate: rate, Duration: r.Duration, Dial: clientAt(bulkClient)})
 	})
 	sent, err := r.send(ctx, load.Options{Sessions: nodes, Rate: float64(nodes), Duration: r.Duration, Dial: clientAt(singleClient)})
-	s := sharing{name: name, connections: connections, sent: len(sent)}
+	s := sharingResult{name: name, connections: connections, sent: len(sent)}
 	s.busy = time.Duration(r.sink.Stats().Busy-before).Seconds() / time.Since(start).Seconds() / float64(connections)
 	loads.Wait()
 	r.accepted += int64(len(bulk) + len(sent))
 	grace, cancel := context.WithTimeout(ctx, lateGrace)
 	defer cancel()
-	_ = trial.Wait(grace, "the second application's mail", 250*time.Millisecond, func() (bool, error) { // the rest counts as still queued
+	_ = harness.WaitFor(grace, "the second application's mail", 250*time.Millisecond, func() (bool, error) { // the rest counts as still queued
 		s.delays = s.delays[:0]
 		err := r.sink.Each(func(x sink.Seen) error {
 			if at, ok := sent[x.ID]; ok {

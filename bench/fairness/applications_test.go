@@ -9,14 +9,14 @@ import (
 func TestUndeliveredMailMissesTargets(t *testing.T) {
 	prompt := slices.Repeat([]time.Duration{time.Millisecond}, 100)
 	for name, c := range map[string]struct {
-		s    sharing
+		s    sharingResult
 		want bool
 	}{
-		"all prompt":       {sharing{sent: 100, delays: prompt, busy: 0.96}, true},
-		"two still queued": {sharing{sent: 102, delays: prompt, busy: 0.96}, false},
-		"two late":         {sharing{sent: 102, delays: slices.Concat(prompt, []time.Duration{time.Minute, time.Minute}), busy: 0.96}, false},
-		"nothing accepted": {sharing{busy: 1}, false},
-		"idle destination": {sharing{sent: 100, delays: prompt, busy: 0.9}, false},
+		"all prompt":       {sharingResult{sent: 100, delays: prompt, busy: 0.96}, true},
+		"two still queued": {sharingResult{sent: 102, delays: prompt, busy: 0.96}, false},
+		"two late":         {sharingResult{sent: 102, delays: slices.Concat(prompt, []time.Duration{time.Minute, time.Minute}), busy: 0.96}, false},
+		"nothing accepted": {sharingResult{busy: 1}, false},
+		"idle destination": {sharingResult{sent: 100, delays: prompt, busy: 0.9}, false},
 	} {
 		if got := c.s.meetsTargets(); got != c.want {
 			t.Errorf("%s: meetsTargets() = %t, want %t", name, got, c.want)

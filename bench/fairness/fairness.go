@@ -15,11 +15,9 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/bench/subject"
-	"quorumta/bench/trial"
 )
 
 // Command implements "bench fairness". The scenario "destinations" requires root, because its MX records point to
@@ -36,12 +34,12 @@ type Command struct {
 	Sessions int           `help:"Number of SMTP sessions." default:"100"`
 	Address  string        `help:"First of three IP addresses on which port 25 is used." default:"127.77.0.1"`
 
-	Scenario     string `help:"What to measure: dead and slow destinations and a mailing, or two applications at one slow destination." enum:"destinations,applications" default:"destinations"`
-	Applications `embed:"" group:"Scenario applications"`
+	Scenario         string `help:"What to measure: dead and slow destinations and a mailing, or two applications at one slow destination." enum:"destinations,applications" default:"destinations"`
+	ApplicationFlags `embed:"" group:"Scenario applications"`
 }
 
-// Report holds the results.
-type Report struct {
+// StarvationReport holds the results.
+type StarvationReport struct {
 	// Alone and Beside are the messages per second to healthy destinations, without and with mail for the dead
 	// and slow ones.
 	Alone, Beside float64
@@ -59,12 +57,12 @@ const (
 )
 
 // OK reports whether throughput loss and extra delay are both within their limits.
-func (r Report) OK() bool {
+func (r StarvationReport) OK() bool {
 	return r.Beside >= r.Alone*(1-maxThroughputLoss) && r.Busy <= r.Quiet+maxExtraDelay
 }
 
 // Print writes a table and the verdict.
-func (r Report) Print(w io.Writer) error {
+func (r StarvationReport) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "HEALTHY DESTINATIONS\tBASELINE\tWITH A DEAD AND A SLOW ONE\tSLOWDOWN")
 	fmt.Fprintf(t, "messages per second\t%.0f\t%.0f\t%.1f %%\n\n", r.Alone, r.Beside, 100*(1-r.Beside/r.Alone))
@@ -96,7 +94,7 @@ func (c *Command) Run(ctx context.Context) error {
 const zone = "fair.example"
 
 // measure starts a cluster and the sinks, and runs both scenarios.
-func (c *Command) measure(ctx context.Context) (r Report, err error) {
+func (c *Command) measure(ctx context.Context) (r StarvationReport, err error) {
 	dir, err := os.MkdirTemp("", "fairness-")
 	if err != nil {
 		return r, err
@@ -115,11 +113,11 @@ func (c *Command) measure(ctx context.Context) (r Report, err error) {
 	if err := os.WriteFile(file, c.zoneFile(), 0o600); err != nil {
 		return r, err
 	}
-	t, err := trial.Start(ctx, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, SinkListen: c.address(0),
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork, SinkListen: c.address(0),
 		Edit: func(_ string, config []byte) []byte {
 			config = fmt.Appendf(config, "\ndns: {servers: [127.0.0.1], zones: {%s: {file: %s}}}\n", zone, file)
-			return subject.FirstRouter(config, `{name: sites, if: 'rcpt.domain.endsWith(".`+zone+`")', mx: {}}`)
+			return harness.PrependRouter(config, `{name: sites, if: 'rcpt.domain.endsWith(".`+zone+`")', mx: {}}`)
 		},
 	})
 	if err != nil {
@@ -167,7 +165,7 @@ func (c *Command) healthyDomains() []string {
 
 // measureWithUnhealthy measures throughput to the healthy destinations, without and with mail for the dead and
 // slow ones.
-func (c *Command) measureWithUnhealthy(ctx context.Context, t *trial.Trial, r *Report) (err error) {
+func (c *Command) measureWithUnhealthy(ctx context.Context, t *harness.Trial, r *StarvationReport) (err error) {
 	if _, err = c.rate(ctx, t, c.Messages/10); err != nil { // warm the DNS cache
 		return err
 	}
@@ -184,21 +182,21 @@ func (c *Command) measureWithUnhealthy(ctx context.Context, t *trial.Trial, r *R
 
 // rate sends count messages to healthy destinations and returns messages per second, from first submission to
 // last delivery.
-func (c *Command) rate(ctx context.Context, t *trial.Trial, count int64) (float64, error) {
+func (c *Command) rate(ctx context.Context, t *harness.Trial, count int64) (float64, error) {
 	before, start := t.Sink.Stats().Messages, time.Now()
 	if _, err := t.Load(ctx, load.Options{Sessions: c.Sessions, Count: count, Size: 2000, Domains: c.healthyDomains()}); err != nil {
 		return 0, err
 	}
 	waiting, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	err := trial.Wait(waiting, "delivery of all mail for healthy destinations", 20*time.Millisecond, func() (bool, error) {
+	err := harness.WaitFor(waiting, "delivery of all mail for healthy destinations", 20*time.Millisecond, func() (bool, error) {
 		return t.Sink.Stats().Messages >= before+count, nil
 	})
 	return float64(count) / time.Since(start).Seconds(), err
 }
 
 // measureWithMailing measures the delay of single messages, without and with a bulk mailing.
-func (c *Command) measureWithMailing(ctx context.Context, t *trial.Trial, r *Report) (err error) {
+func (c *Command) measureWithMailing(ctx context.Context, t *harness.Trial, r *StarvationReport) (err error) {
 	if r.Quiet, err = c.maxSingleDelay(ctx, t); err != nil {
 		return err
 	}
@@ -217,7 +215,7 @@ func (c *Command) measureWithMailing(ctx context.Context, t *trial.Trial, r *Rep
 }
 
 // maxSingleDelay sends single messages at 10 per second and returns their longest delivery delay.
-func (c *Command) maxSingleDelay(ctx context.Context, t *trial.Trial) (time.Duration, error) {
+func (c *Command) maxSingleDelay(ctx context.Context, t *harness.Trial) (time.Duration, error) {
 	var mu sync.Mutex
 	sent := map[string]time.Time{}
 	l, err := t.NewLoad(load.Options{
@@ -237,7 +235,7 @@ func (c *Command) maxSingleDelay(ctx context.Context, t *trial.Trial) (time.Dura
 	var delays []time.Duration
 	waiting, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	err = trial.Wait(waiting, "delivery of all single messages", 250*time.Millisecond, func() (bool, error) {
+	err = harness.WaitFor(waiting, "delivery of all single messages", 250*time.Millisecond, func() (bool, error) {
 		delays = delays[:0]
 		err := t.Sink.Each(func(s sink.Seen) error {
 			if at, ok := sent[s.ID]; ok {

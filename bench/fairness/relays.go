@@ -11,12 +11,10 @@ import (
 	"syscall"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/peers"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/bench/subject"
-	"quorumta/bench/trial"
+	"quorumta/bench/throughput"
 )
 
 // siteRule returns the configuration that limits the destination's connections.
@@ -25,22 +23,22 @@ func siteRule(connections int) []byte {
 }
 
 // measureCluster fills a cluster once, and measures it with each connection limit and then through a failover.
-func (c *Command) measureCluster(ctx context.Context) (all []sharing, err error) {
+func (c *Command) measureCluster(ctx context.Context) (all []sharingResult, err error) {
 	dir, err := os.MkdirTemp("", "fairness-")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	limit := c.limits()[0]
-	t, err := trial.Start(ctx, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Sink: sink.Mode{Delay: sink.Duration(c.Delay)},
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork, Sink: sink.Mode{Delay: sink.Duration(c.Delay)},
 		Edit: func(_ string, config []byte) []byte { return append(config, siteRule(limit)...) },
 	})
 	if err != nil {
 		return nil, err
 	}
 	defer t.Close()
-	r := &sharedRelay{Applications: &c.Applications, targets: t.Cluster.SMTP(), sink: t.Sink}
+	r := &sharedRelay{ApplicationFlags: &c.ApplicationFlags, targets: t.Cluster.SMTP(), sink: t.Sink}
 	if err := r.fill(ctx); err != nil {
 		return nil, err
 	}
@@ -71,7 +69,7 @@ func (c *Command) measureCluster(ctx context.Context) (all []sharing, err error)
 }
 
 // reloadLimit changes the connection limit on all nodes.
-func reloadLimit(t *trial.Trial, from, to int) error {
+func reloadLimit(t *harness.Trial, from, to int) error {
 	for _, n := range t.Cluster.Nodes {
 		config, err := os.ReadFile(n.Config)
 		if err != nil {
@@ -91,23 +89,23 @@ func reloadLimit(t *trial.Trial, from, to int) error {
 const settleTime = 3 * time.Second
 
 // settleAndMeasure is like measure, after some mail of the first application has brought a new limit into effect.
-func (r *sharedRelay) settleAndMeasure(ctx context.Context, name string, connections int) (sharing, error) {
+func (r *sharedRelay) settleAndMeasure(ctx context.Context, name string, connections int) (sharingResult, error) {
 	nodes := len(r.targets)
 	sent, err := r.send(ctx, load.Options{Sessions: nodes, Rate: float64(10 * nodes), Duration: settleTime, Dial: clientAt(bulkClient)})
 	if err != nil {
-		return sharing{}, err
+		return sharingResult{}, err
 	}
 	r.accepted += int64(len(sent))
 	return r.measure(ctx, name, connections)
 }
 
 // measurePostfix measures one Postfix instance with the last connection limit.
-func (c *Command) measurePostfix(ctx context.Context) (s sharing, err error) {
-	rooms, err := peers.InstallDir(c.Rooms)
+func (c *Command) measurePostfix(ctx context.Context) (s sharingResult, err error) {
+	rooms, err := throughput.InstallDir(c.Rooms)
 	if err != nil {
 		return s, err
 	}
-	kind, err := peers.Install(ctx, rooms, "postfix")
+	kind, err := throughput.InstallPeer(ctx, rooms, "postfix")
 	if err != nil {
 		return s, err
 	}
@@ -131,7 +129,7 @@ func (c *Command) measurePostfix(ctx context.Context) (s sharing, err error) {
 	if err := postfix.Start(ctx); err != nil {
 		return s, err
 	}
-	r := &sharedRelay{Applications: &c.Applications, targets: postfix.Addresses(), sink: hop}
+	r := &sharedRelay{ApplicationFlags: &c.ApplicationFlags, targets: postfix.Addresses(), sink: hop}
 	if err := r.fill(ctx); err != nil {
 		return s, err
 	}
@@ -141,9 +139,9 @@ func (c *Command) measurePostfix(ctx context.Context) (s sharing, err error) {
 }
 
 // withConcurrency returns a kind of Postfix that opens at most the given number of connections to a destination.
-func withConcurrency(postfix subject.Kind, connections int) subject.Kind {
+func withConcurrency(postfix harness.SubjectKind, connections int) harness.SubjectKind {
 	create := postfix.New
-	postfix.New = func(p subject.Place) (subject.Subject, error) {
+	postfix.New = func(p harness.SubjectEnv) (harness.Subject, error) {
 		s, err := create(p)
 		if err != nil {
 			return nil, err

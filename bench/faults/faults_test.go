@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 func TestKillLeaderRoundPasses(t *testing.T) {

@@ -10,9 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"quorumta/bench/proc"
+	"quorumta/bench/harness"
 	"quorumta/bench/sink"
-	"quorumta/bench/trial"
 )
 
 // This file has the faults in which machines move or are lost permanently. The steps follow
@@ -32,8 +31,8 @@ func memberMoves(ctx context.Context, r *round) error {
 		return err
 	}
 	other := r.members[slices.IndexFunc(r.members, func(o *member) bool { return o != m })]
-	err := trial.Wait(ctx, "the other nodes to reach "+m.Name, 500*time.Millisecond, func() (bool, error) {
-		var s proc.Status
+	err := harness.WaitFor(ctx, "the other nodes to reach "+m.Name, 500*time.Millisecond, func() (bool, error) {
+		var s harness.ClusterStatus
 		if other.Query(ctx, &s, "cluster", "status") != nil {
 			return false, nil
 		}
@@ -96,7 +95,7 @@ func (r *round) buildBacklog(ctx context.Context) error {
 
 // release brings the next hop back and releases the restored or recovered mail.
 func (r *round) release(ctx context.Context) error {
-	var c proc.Count
+	var c harness.QueueCount
 	if err := r.trial.Cluster.Query(ctx, &c, "queue", "count"); err != nil {
 		return err
 	}

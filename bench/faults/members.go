@@ -11,10 +11,10 @@ import (
 	"strconv"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // memberJoins joins a new node, waits until it votes, and removes it again.
@@ -88,13 +88,13 @@ func (tb *testbed) leave(ctx context.Context, m *member) error {
 // waitVoter waits until a node has replicas and all of them are voters.
 func (r *round) waitVoter(ctx context.Context, name string) error {
 	for {
-		var s proc.Status
+		var s harness.ClusterStatus
 		err := r.trial.Cluster.Query(ctx, &s, "cluster", "status")
 		votes, waits := s.Votes(name)
 		if err == nil && votes > 0 && waits == 0 {
 			return nil
 		}
-		if !ctxtime.Sleep(ctx, 100*time.Millisecond) {
+		if !timeutil.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("%s is a voter in %d shards and is still waiting in %d: %w", name, votes, waits, errors.Join(err, ctx.Err()))
 		}
 	}
@@ -148,7 +148,7 @@ func nodeLags(ctx context.Context, r *round) (err error) {
 // catchUp starts a node, waits until it has applied all committed entries, and returns the number of snapshots
 // sent to it.
 func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
-	var earlier proc.Status
+	var earlier harness.ClusterStatus
 	if err := r.trial.Cluster.Query(ctx, &earlier, "cluster", "status"); err != nil {
 		return 0, err
 	}
@@ -163,13 +163,13 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 		return 0, err
 	}
 	for {
-		var now proc.Status
+		var now harness.ClusterStatus
 		err := r.trial.Cluster.Query(ctx, &now, "cluster", "status")
 		lag := now.Behind(earlier, m.Name)
 		if err == nil && lag == "" {
 			break
 		}
-		if !ctxtime.Sleep(ctx, 200*time.Millisecond) {
+		if !timeutil.Sleep(ctx, 200*time.Millisecond) {
 			return 0, fmt.Errorf("%s is not catching up: %s: %w", m.Name, lag, errors.Join(err, ctx.Err()))
 		}
 	}
@@ -200,7 +200,7 @@ func (r *round) forceLogCompaction(ctx context.Context) error {
 // leaderOfFewestShards returns the running leader with the fewest shards, and their number. Mail that it
 // accepts goes to these shards.
 func (r *round) leaderOfFewestShards(ctx context.Context) (*member, int, error) {
-	var s proc.Status
+	var s harness.ClusterStatus
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, 0, err
 	}
@@ -314,7 +314,7 @@ func (r *round) describeStopped(ctx context.Context, m *member) (string, error) 
 	if !m.Running() {
 		return "the node", nil
 	}
-	var s proc.Status
+	var s harness.ClusterStatus
 	if err := m.Query(ctx, &s, "cluster", "status"); err != nil && m.Running() {
 		return "", err
 	}

@@ -19,8 +19,8 @@ import (
 // guarantees, no node may reply 4xx while there is a quorum, each failure must raise its alert, and no other
 // alert may fire.
 
-// outage is the name of the round with a long smarthost outage.
-const outage = "smart-host-away"
+// smarthostOutageFault is the name of the round with a long smarthost outage.
+const smarthostOutageFault = "smart-host-away"
 
 // expectation lists the alerts and refusals expected in a round of the month scenario.
 type expectation struct {
@@ -34,13 +34,13 @@ type expectation struct {
 
 // expectations is keyed by fault name. Other faults are planned work and allow no alert and no 4xx.
 var expectations = map[string]expectation{
-	"upgraded":        {tolerated: []string{"QuorumtaNodeDown"}}, // the older version reports a restarting node as down
-	"kill-leader":     {alerts: []string{"QuorumtaNodeDown"}},
-	"member-replaced": {alerts: []string{"QuorumtaNodeDown"}},
-	"disk-full":       {alerts: []string{"QuorumtaDiskFull", "QuorumtaDiskNearlyFull", "QuorumtaDiskFills", "QuorumtaReplicaBehind"}},
-	"disk-slow":       {alerts: []string{"QuorumtaDiskSlower", "QuorumtaDiskSlow", "QuorumtaDiskHung", "QuorumtaReplicaBehind"}},
-	"disk-hangs":      {alerts: []string{"QuorumtaDiskHung", "QuorumtaDiskSlow", "QuorumtaDiskSlower", "QuorumtaNodeDown"}},
-	outage:            {alerts: []string{"QuorumtaNextHostAway"}},
+	"upgraded":           {tolerated: []string{"QuorumtaNodeDown"}}, // the older version reports a restarting node as down
+	"kill-leader":        {alerts: []string{"QuorumtaNodeDown"}},
+	"member-replaced":    {alerts: []string{"QuorumtaNodeDown"}},
+	"disk-full":          {alerts: []string{"QuorumtaDiskFull", "QuorumtaDiskNearlyFull", "QuorumtaDiskFills", "QuorumtaReplicaBehind"}},
+	"disk-slow":          {alerts: []string{"QuorumtaDiskSlower", "QuorumtaDiskSlow", "QuorumtaDiskHung", "QuorumtaReplicaBehind"}},
+	"disk-hangs":         {alerts: []string{"QuorumtaDiskHung", "QuorumtaDiskSlow", "QuorumtaDiskSlower", "QuorumtaNodeDown"}},
+	smarthostOutageFault: {alerts: []string{"QuorumtaNextHostAway"}},
 	// A restore or recovery records a gap in the audit log. The round may end before the alert fires.
 	"restored": {tolerated: []string{"QuorumtaAuditRecordsLost"}},
 	"recovered": {
@@ -55,11 +55,11 @@ var expectations = map[string]expectation{
 func (o Options) monthSequence() []fault {
 	names := []string{
 		"member-joins", "kill-leader", "member-replaced", "member-moves", "rolling-restart", "ca-exchanged", "config-pushed",
-		"backed-up", "disk-full", "disk-slow", "disk-hangs", outage,
+		"backed-up", "disk-full", "disk-slow", "disk-hangs", smarthostOutageFault,
 	}
 	rand.New(rand.NewPCG(o.Seed, 0)).Shuffle(len(names), func(i, k int) { names[i], names[k] = names[k], names[i] })
 	all := append(allFaults(), fault{
-		name: outage, description: "the smarthost refuses connections for a long time; new mail must reach it within five seconds of its recovery",
+		name: smarthostOutageFault, description: "the smarthost refuses connections for a long time; new mail must reach it within five seconds of its recovery",
 		inject: func(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.Away) },
 	})
 	var sequence []fault

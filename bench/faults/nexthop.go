@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"sync"
 
-	"quorumta/bench/submission"
+	"quorumta/bench/throughput"
 )
 
 // This file has the routes to the next hop that depend on something local to each node.
@@ -56,12 +56,12 @@ routers:
 }
 
 // newCertificate creates a self-signed certificate for the next hop's name, in a directory of its own.
-func (tb *testbed) newCertificate() (*submission.Site, error) {
+func (tb *testbed) newCertificate() (*throughput.SubmissionSetup, error) {
 	dir, err := os.MkdirTemp(tb.dir, "certificate")
 	if err != nil {
 		return nil, err
 	}
-	return submission.New(dir)
+	return throughput.NewSubmissionSetup(dir)
 }
 
 // createHopTLS returns the sink's TLS configuration and makes all nodes trust it. It returns nil unless the nodes

@@ -10,11 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/bench/takeover"
-	"quorumta/bench/trial"
 )
 
 // This file has the faults of a node that keeps running and leading, but cannot deliver.
@@ -33,12 +31,12 @@ func oneNodeFaults() []fault {
 	byMX := func(*Options) {}
 	smarthost := func(o *Options) { o.smarthost = true }
 	return []fault{
-		{name: "node-firewalled", description: "a firewall resets one leader's connections to the next hop", needs: namespaces, prepare: byMX, inject: onLeader(firewall("-p tcp --dport 25 -j REJECT --reject-with tcp-reset"))},
-		{name: "node-blackholed", description: "a firewall drops one leader's packets to the next hop", needs: namespaces, prepare: byMX, inject: onLeader(firewall("-p tcp --dport 25 -j DROP"))},
-		{name: "node-resolver-down", description: "one leader cannot reach its DNS resolver", needs: namespaces, prepare: byMX, inject: onLeader(firewall("-p udp --dport 53 -j REJECT"))},
-		{name: "node-nxdomain", description: "the resolver tells one leader that no domain exists", needs: namespaces, prepare: byMX, inject: onLeader(denyDomains)},
+		{name: "node-firewalled", description: "a firewall resets one leader's connections to the next hop", needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p tcp --dport 25 -j REJECT --reject-with tcp-reset"))},
+		{name: "node-blackholed", description: "a firewall drops one leader's packets to the next hop", needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p tcp --dport 25 -j DROP"))},
+		{name: "node-resolver-down", description: "one leader cannot reach its DNS resolver", needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p udp --dport 53 -j REJECT"))},
+		{name: "node-nxdomain", description: "the resolver tells one leader that no domain exists", needs: needsNamespaces, prepare: byMX, inject: onLeader(denyDomains)},
 		{name: "node-lookup-fails", description: "one leader cannot read a file that a router looks up", prepare: func(o *Options) { o.forwardFile = true }, inject: onLeader(removeForwardFile)},
-		{name: "node-ca-bundle", description: "one leader's CA bundle lacks the issuer of the next hop's certificate", needs: namespaces, prepare: func(o *Options) { o.hop = verifiedHop }, inject: onLeader(replaceBundle)},
+		{name: "node-ca-bundle", description: "one leader's CA bundle lacks the issuer of the next hop's certificate", needs: needsNamespaces, prepare: func(o *Options) { o.hop = verifiedHop }, inject: onLeader(replaceBundle)},
 		{name: "node-lmtp-down", description: "the LMTP server on one leader's machine stops", prepare: func(o *Options) { o.hop = lmtpHop }, inject: onLeader(stopLMTPServer)},
 		{name: "node-refused", description: "the smarthost refuses to relay for one leader", prepare: smarthost, inject: onLeader(refuseToRelay)},
 		{name: "node-refused-witness", description: "the smarthost refuses one leader in a cluster with two full nodes and a witness", inject: refusedWithWitness, prepare: func(o *Options) {
@@ -133,7 +131,7 @@ func refusedDuringUpgrade(ctx context.Context, r *round) error {
 // shards accept during the hold time.
 func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error) {
 	r.victim = append(r.victim, v.Name)
-	led, err := takeover.Of(ctx, r.trial, v.Node)
+	led, err := newNodeFailure(ctx, r.trial, v.Node)
 	if err != nil {
 		return err
 	}
@@ -144,7 +142,7 @@ func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error
 	}
 	defer func() { err = errors.Join(err, repair()) }()
 	var first time.Time
-	err = trial.Wait(ctx, "another node to deliver for "+v.Name, proc.QueryEvery, func() (bool, error) {
+	err = harness.WaitFor(ctx, "another node to deliver for "+v.Name, harness.QueryInterval, func() (bool, error) {
 		first, _ = r.deliveredByOthers(led, broken, time.Now())
 		return !first.IsZero(), nil
 	})
@@ -158,7 +156,7 @@ func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error
 		return err
 	}
 	until := time.Now()
-	err = trial.Wait(ctx, "the mail of "+v.Name+" to arrive before its repair", proc.QueryEvery, func() (bool, error) {
+	err = harness.WaitFor(ctx, "the mail of "+v.Name+" to arrive before its repair", harness.QueryInterval, func() (bool, error) {
 		_, missing := r.deliveredByOthers(led, from, until)
 		return missing == 0, nil
 	})
@@ -173,7 +171,7 @@ func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error
 
 // deliveredByOthers examines the messages that the victim's shards accepted in a period. It returns when another node
 // first delivered one, or the zero time, and how many have not arrived.
-func (r *round) deliveredByOthers(led takeover.Fault, from, until time.Time) (first time.Time, missing int) {
+func (r *round) deliveredByOthers(led nodeFailure, from, until time.Time) (first time.Time, missing int) {
 	awaited := map[string]bool{}
 	r.mu.Lock()
 	for _, rec := range r.records {

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 )
 
@@ -104,7 +104,7 @@ func (r *round) nextHopOutage(ctx context.Context, duration time.Duration) error
 	if err := r.setSinkMode(sink.Mode{Action: sink.Refuse}); err != nil {
 		return err
 	}
-	var waiting proc.Count
+	var waiting harness.QueueCount
 	err := r.wait(ctx, duration)
 	if err == nil {
 		err = r.trial.Cluster.Query(ctx, &waiting, "queue", "count")

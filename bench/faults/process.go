@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // kill kills the victims and waits for the hold time.
@@ -99,7 +99,7 @@ func pauseOften(ctx context.Context, r *round) error {
 			return err
 		}
 		r.victim = append(r.victim, v.Name)
-		ctxtime.Sleep(ctx, r.randomDuration(400*time.Millisecond, 2500*time.Millisecond))
+		timeutil.Sleep(ctx, r.randomDuration(400*time.Millisecond, 2500*time.Millisecond))
 		if err := v.Signal(syscall.SIGCONT); err != nil {
 			return err
 		}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/verdict"
 )
 
 // Result is the outcome of one round.
@@ -102,7 +102,7 @@ func (r *Result) countRejection(by load.Refusal) {
 }
 
 // addVerdict copies the verdict's counts and examples into r.
-func (r *Result) addVerdict(v verdict.Verdict) {
+func (r *Result) addVerdict(v harness.Verdict) {
 	r.Lost, r.Unexpected, r.SecondCopies, r.OutsideDoubt = v.Lost, v.Unexpected, v.SecondCopies, v.OutsideDoubt
 	r.Examples = append(r.Examples, v.Examples...)
 }

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"quorumta/bench/load"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // The number of clients that miss replies, and the minimum number of messages that they send in total.
@@ -33,9 +33,9 @@ func enableDeduplication(config []byte) []byte {
 	return dedupAnchor.ReplaceAll(config, []byte("$0, once: $1"))
 }
 
-// submitAgain kills two leaders in turn while clients miss the reply to DATA and resubmit to other nodes. It
+// resubmitAcrossKills kills two leaders in turn while clients miss the reply to DATA and resubmit to other nodes. It
 // fails if a message gets two queue IDs. Duplicate deliveries are detected by round.judge.
-func submitAgain(ctx context.Context, r *round) error {
+func resubmitAcrossKills(ctx context.Context, r *round) error {
 	var next atomic.Int64
 	var injected atomic.Bool
 	run := fmt.Sprintf("again%08x", r.random.Uint32())
@@ -97,7 +97,7 @@ func (r *round) submitRepeatedly(ctx context.Context, random *rand.Rand, id stri
 		reply, err := submit(ctx, nodes[at], text, shortTimeout)
 		switch {
 		case err != nil:
-			if !ctxtime.Sleep(ctx, 20*time.Millisecond) {
+			if !timeutil.Sleep(ctx, 20*time.Millisecond) {
 				return fmt.Errorf("%s was never accepted: %w", id, err)
 			}
 		case first == "":

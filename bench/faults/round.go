@@ -10,17 +10,16 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/bench/takeover"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // The load has two kinds of client. Most time out after a second and try the next node. Patient clients wait
 // for the final reply, which checks that refused mail is never delivered.
 const (
-	clients        = 32
+	clientCount    = 32
 	shortTimeout   = time.Second
 	patientClients = 8
 	// longTimeout exceeds the time that a node spends on a commit with unknown outcome: submit_wait plus a few
@@ -49,7 +48,7 @@ type round struct {
 	records []load.Record
 
 	// The remaining fields belong to the round's goroutine.
-	fault  takeover.Fault
+	fault  nodeFailure
 	ended  time.Time // when the fault was reverted
 	victim []string
 	note   string // becomes Result.Note
@@ -66,7 +65,7 @@ func (tb *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Res
 		timeout = largeRoundTimeout
 	}
 	timeout += max(0, tb.o.For-defaultRoundLength)
-	if f.name == outage {
+	if f.name == smarthostOutageFault {
 		timeout += 2 * tb.o.Away // the outage, and then draining the backlog
 	}
 	recovering, cancel := context.WithTimeout(ctx, timeout)
@@ -122,7 +121,7 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 // startLoad starts both kinds of client. The returned function waits for their reports.
 func (r *round) startLoad(ctx context.Context) (ended func() (impatient, patient load.Report), err error) {
 	impatient, err := r.trial.NewLoad(load.Options{
-		Sessions: clients, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: shortTimeout,
+		Sessions: clientCount, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: shortTimeout,
 		Size: r.o.messageSize(), Record: r.record, Dial: r.dial,
 	})
 	if err != nil {
@@ -219,7 +218,7 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 		result.Takeover = r.delegatedAfter.Seconds()
 	}
 	for _, m := range r.members {
-		for _, pattern := range forbidden {
+		for _, pattern := range forbiddenLogTexts {
 			n, err := m.Logged(pattern)
 			if err != nil {
 				return err
@@ -233,16 +232,16 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	return err
 }
 
-// forbidden lists strings that no node may log, whatever the fault.
-var forbidden = []string{"panic", "goroutine ", "the replicas of a shard differ"}
+// forbiddenLogTexts lists strings that no node may log, whatever the fault.
+var forbiddenLogTexts = []string{"panic", "goroutine ", "the replicas of a shard differ"}
 
-// backlog is how long the next hop defers half of the mail before a fault, so that both due and in-flight mail
+// backlogDuration is how long the next hop defers half of the mail before a fault, so that both due and in-flight mail
 // exist.
-const backlog = time.Second
+const backlogDuration = time.Second
 
 // injectFault builds up a small backlog, records the time and the shards that the victims lead, and calls action.
 func (r *round) injectFault(ctx context.Context, action func() error, victims ...*member) error {
-	var nodes []*proc.Node
+	var nodes []*harness.Node
 	for _, v := range victims {
 		nodes = append(nodes, v.Node)
 		r.victim = append(r.victim, v.Name)
@@ -251,12 +250,12 @@ func (r *round) injectFault(ctx context.Context, action func() error, victims ..
 		if err := r.setSinkMode(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt, Percent: 50, Delay: sink.Duration(hopDelay)}); err != nil {
 			return err
 		}
-		if err := r.wait(ctx, backlog); err != nil {
+		if err := r.wait(ctx, backlogDuration); err != nil {
 			return err
 		}
 	}
 	var err error
-	if r.fault, err = takeover.Of(ctx, r.trial, nodes...); err != nil {
+	if r.fault, err = newNodeFailure(ctx, r.trial, nodes...); err != nil {
 		return err
 	}
 	r.fault.At = time.Now()
@@ -269,7 +268,7 @@ func (r *round) pickLeader(ctx context.Context) (*member, error) {
 	if r.o.Leads > 0 {
 		return r.pickLeaderOf(ctx, r.o.Leads)
 	}
-	var s proc.Status
+	var s harness.ClusterStatus
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, err
 	}
@@ -293,7 +292,7 @@ func (r *round) pickLeader(ctx context.Context) (*member, error) {
 func (r *round) pickLeaderOf(ctx context.Context, count int) (*member, error) {
 	i := r.random.IntN(len(r.members))
 	m, successor := r.members[i], r.members[(i+1)%len(r.members)]
-	var s proc.Status
+	var s harness.ClusterStatus
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, err
 	}
@@ -329,7 +328,7 @@ func (r *round) hold(ctx context.Context) error { return r.wait(ctx, r.o.hold())
 
 // wait sleeps for d and returns ctx.Err().
 func (r *round) wait(ctx context.Context, d time.Duration) error {
-	ctxtime.Sleep(ctx, d)
+	timeutil.Sleep(ctx, d)
 	return ctx.Err()
 }
 

@@ -18,7 +18,7 @@ func Run(ctx context.Context, o Options, logLine func(string)) (report Report, e
 	if err != nil {
 		return report, err
 	}
-	if err := sweep(); err != nil {
+	if err := removeAbandoned(); err != nil {
 		logLine(fmt.Sprintf("cannot clean up after an earlier run: %v", err))
 	}
 	dir := o.Dir

@@ -7,10 +7,8 @@ import (
 	"syscall"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/inject"
-	"quorumta/bench/proc"
-	"quorumta/bench/takeover"
-	"quorumta/bench/trial"
 )
 
 // withDiskFault applies do to a leader's disk, waits for the hold time, and applies undo.
@@ -61,13 +59,13 @@ func diskSlow(ctx context.Context, r *round) error {
 // awaitFailover waits until other nodes lead the victim's shards and deliver their mail. The failover is timed by
 // new mail, since the victim has delivered its backlog by then.
 func (r *round) awaitFailover(ctx context.Context, v *member) error {
-	return trial.Wait(ctx, v.Name+" to give up its shards", proc.QueryEvery, func() (bool, error) {
+	return harness.WaitFor(ctx, v.Name+" to give up its shards", harness.QueryInterval, func() (bool, error) {
 		first, _ := r.deliveredByOthers(r.fault, r.fault.At, time.Now())
 		if first.IsZero() {
 			return false, nil
 		}
 		r.delegatedAfter = first.Sub(r.fault.At)
-		led, err := takeover.Of(ctx, r.trial, v.Node)
+		led, err := newNodeFailure(ctx, r.trial, v.Node)
 		return len(led.Shards) == 0, err
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"quorumta/bench/inject"
-	"quorumta/bench/netns"
 )
 
 // fault is a failure or operation that a round applies to a cluster.
@@ -42,27 +41,27 @@ func (f fault) needsOwnTestbed() bool {
 type requirement int
 
 const (
-	noRequirement requirement = iota
-	namespaces                // network namespaces and a resolver
-	disks                     // disk images
-	throttle                  // disk images that can be throttled
-	clocks                    // shifting a process's clock
+	noRequirement   requirement = iota
+	needsNamespaces             // network namespaces and a resolver
+	needsDisks                  // disk images
+	needsThrottle               // disk images that can be throttled
+	needsClocks                 // shifting a process's clock
 )
 
 // missing returns why the requirement is not met, or nil if it is. A plain testbed has no namespaces or disk
 // images.
 func (r requirement) missing(plain bool) error {
-	if plain && (r == namespaces || r == disks || r == throttle) {
+	if plain && (r == needsNamespaces || r == needsDisks || r == needsThrottle) {
 		return errors.New("the testbed has no network namespaces or dedicated file systems")
 	}
 	switch r {
-	case namespaces:
-		return netns.Available()
-	case disks:
+	case needsNamespaces:
+		return inject.NamespacesAvailable()
+	case needsDisks:
 		return inject.DisksAvailable()
-	case throttle:
+	case needsThrottle:
 		return errors.Join(inject.DisksAvailable(), inject.ThrottleAvailable())
-	case clocks:
+	case needsClocks:
 		return inject.ClocksAvailable()
 	}
 	return nil
@@ -77,31 +76,31 @@ func allFaults() []fault {
 		{name: "kill-all", description: "SIGKILL to all nodes at once, followed by a restart", inject: killAll},
 		{name: "pause-leader", description: "SIGSTOP to a leader until its lease has expired, then SIGCONT", inject: pauseLeader},
 		{name: "pause-often", description: "repeated SIGSTOP to a leader, each for about the length of its lease", inject: pauseOften},
-		{name: "cut-off", description: "a leader is partitioned from all other nodes, but not from clients", needs: namespaces, inject: isolate},
-		{name: "cut-deaf", description: "a leader can send to the other nodes but cannot receive from them", needs: namespaces, inject: blockInbound},
-		{name: "cut-mute", description: "a leader can receive from the other nodes but cannot send to them", needs: namespaces, inject: blockOutbound},
-		{name: "cut-one", description: "a leader is partitioned from one other node", needs: namespaces, inject: partitionOne},
-		{name: "cut-all", description: "every node is partitioned from every other", needs: namespaces, inject: partitionAll},
-		{name: "cut-flapping", description: "a leader is partitioned and reconnected about once per second", needs: namespaces, inject: partitionFlapping},
-		{name: "delay", description: "every packet between nodes is delayed by 50 to 60 ms", needs: namespaces, inject: delayPackets},
-		{name: "reorder", description: "packets between nodes are delayed by 1 to 30 ms and reordered", needs: namespaces, inject: reorderPackets},
-		{name: "loss", description: "10% of the packets between nodes are lost", needs: namespaces, inject: dropPackets},
-		{name: "disk-full", description: "a leader's disk is completely full", needs: disks, inject: diskFull},
-		{name: "disk-low", description: "a leader's free disk space is below the minimum", needs: disks, inject: diskLow},
-		{name: "disk-fails", description: "a leader's writes and syncs fail", needs: disks, inject: diskFails},
-		{name: "disk-hangs", description: "a leader's writes and syncs hang", needs: disks, inject: diskHangs},
-		{name: "disk-slow", description: "a leader's disk is limited to 20 writes per second", needs: throttle, inject: diskSlow, lingers: true},
-		{name: "power-one", description: "a leader loses power, and its unsynced data is lost", needs: disks, inject: powerOne},
-		{name: "power-majority", description: "a majority of the nodes lose power", needs: disks, inject: powerMajority},
-		{name: "power-all", description: "all nodes lose power", needs: disks, inject: powerAll},
-		{name: "clock-ahead", description: "a leader's clock jumps six days forward, then back", needs: clocks, inject: clockAhead},
-		{name: "clock-back", description: "a leader's clock jumps one day back, then forward", needs: clocks, inject: clockBack},
-		{name: "dns-gone", description: "no DNS resolver responds", needs: namespaces, inject: dnsOutage},
+		{name: "cut-off", description: "a leader is partitioned from all other nodes, but not from clients", needs: needsNamespaces, inject: isolate},
+		{name: "cut-deaf", description: "a leader can send to the other nodes but cannot receive from them", needs: needsNamespaces, inject: blockInbound},
+		{name: "cut-mute", description: "a leader can receive from the other nodes but cannot send to them", needs: needsNamespaces, inject: blockOutbound},
+		{name: "cut-one", description: "a leader is partitioned from one other node", needs: needsNamespaces, inject: partitionOne},
+		{name: "cut-all", description: "every node is partitioned from every other", needs: needsNamespaces, inject: partitionAll},
+		{name: "cut-flapping", description: "a leader is partitioned and reconnected about once per second", needs: needsNamespaces, inject: partitionFlapping},
+		{name: "delay", description: "every packet between nodes is delayed by 50 to 60 ms", needs: needsNamespaces, inject: delayPackets},
+		{name: "reorder", description: "packets between nodes are delayed by 1 to 30 ms and reordered", needs: needsNamespaces, inject: reorderPackets},
+		{name: "loss", description: "10% of the packets between nodes are lost", needs: needsNamespaces, inject: dropPackets},
+		{name: "disk-full", description: "a leader's disk is completely full", needs: needsDisks, inject: diskFull},
+		{name: "disk-low", description: "a leader's free disk space is below the minimum", needs: needsDisks, inject: diskLow},
+		{name: "disk-fails", description: "a leader's writes and syncs fail", needs: needsDisks, inject: diskFails},
+		{name: "disk-hangs", description: "a leader's writes and syncs hang", needs: needsDisks, inject: diskHangs},
+		{name: "disk-slow", description: "a leader's disk is limited to 20 writes per second", needs: needsThrottle, inject: diskSlow, lingers: true},
+		{name: "power-one", description: "a leader loses power, and its unsynced data is lost", needs: needsDisks, inject: powerOne},
+		{name: "power-majority", description: "a majority of the nodes lose power", needs: needsDisks, inject: powerMajority},
+		{name: "power-all", description: "all nodes lose power", needs: needsDisks, inject: powerAll},
+		{name: "clock-ahead", description: "a leader's clock jumps six days forward, then back", needs: needsClocks, inject: clockAhead},
+		{name: "clock-back", description: "a leader's clock jumps one day back, then forward", needs: needsClocks, inject: clockBack},
+		{name: "dns-gone", description: "no DNS resolver responds", needs: needsNamespaces, inject: dnsOutage},
 		{name: "remote-tarpit", description: "the next hop takes five seconds per message", inject: remoteTarpit},
 		{name: "remote-silent", description: "the next hop accepts connections but never responds", inject: remoteUnresponsive},
 		{name: "remote-4xx", description: "the next hop defers all mail with 451", inject: remoteDefers},
 		{name: "remote-closes", description: "the next hop receives messages but disconnects after the final dot for 30% of them", inject: remoteCloses},
-		{name: "submitted-again", description: "1,000 clients are disconnected after the final dot and resubmit to another node, while two leaders are killed", inject: submitAgain, resubmits: true},
+		{name: "submitted-again", description: "1,000 clients are disconnected after the final dot and resubmit to another node, while two leaders are killed", inject: resubmitAcrossKills, resubmits: true},
 		{name: "rolling-restart", description: "rolling restart of all nodes with SIGTERM", inject: rollingRestart},
 		{name: "disk-wiped", description: "a leader loses its data, is refused by the cluster, and rejoins", inject: diskWiped},
 		{name: "disk-damaged", description: "a bit is flipped in a file of a stopped leader", inject: diskDamaged},
@@ -112,10 +111,10 @@ func allFaults() []fault {
 		{name: "remote-away", description: "the next hop refuses connections; new mail must reach it within five seconds of its recovery", inject: remoteDown},
 		{name: "upgraded", description: "rolling upgrade from an older binary (--old)", inject: upgrade, oldBinary: true},
 		{name: "member-joins", description: "a new node joins, receives replicas and leaves", inject: memberJoins},
-		{name: "member-moves", description: "a node is stopped and restarted at a different address", needs: namespaces, inject: memberMoves},
-		{name: "member-replaced", description: "a leader's machine is lost, and a replacement takes over its name", needs: namespaces, inject: memberReplaced},
+		{name: "member-moves", description: "a node is stopped and restarted at a different address", needs: needsNamespaces, inject: memberMoves},
+		{name: "member-replaced", description: "a leader's machine is lost, and a replacement takes over its name", needs: needsNamespaces, inject: memberReplaced},
 		{name: "restored", description: "all machines are lost, and a new cluster restores the queue from a backup", inject: restore, replacesCluster: true},
-		{name: "recovered", description: "all nodes but one are lost; the survivor recovers the queue, and new nodes join", needs: namespaces, inject: recoverFromOne, replacesCluster: true},
+		{name: "recovered", description: "all nodes but one are lost; the survivor recovers the queue, and new nodes join", needs: needsNamespaces, inject: recoverFromOne, replacesCluster: true},
 	}, oneNodeFaults()...)
 }
 
@@ -130,8 +129,8 @@ func namesOf(faults []fault) (names []string) {
 	return names
 }
 
-// About returns the description of the named fault, or "" if there is none.
-func About(name string) string {
+// Description returns the description of the named fault, or "" if there is none.
+func Description(name string) string {
 	for _, f := range allFaults() {
 		if f.name == name {
 			return f.description

@@ -17,26 +17,24 @@ import (
 	"syscall"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/inject"
-	"quorumta/bench/netns"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/bench/submission"
-	"quorumta/bench/trial"
+	"quorumta/bench/throughput"
 )
 
 // testbed is a cluster together with its network namespaces, disks and resolver.
 type testbed struct {
 	o   Options
 	dir string
-	lab *netns.Lab // nil without namespaces
+	lab *inject.Lab // nil without namespaces
 	// members are in the order of the trial's nodes. former members have left.
 	members  []*member
 	former   []*member
-	resolver *inject.Names // nil without namespaces
-	trial    *trial.Trial
+	resolver *inject.DNSServer // nil without namespaces
+	trial    *harness.Trial
 	// accounts and dial are nil unless the clients log in.
-	accounts *submission.Site
+	accounts *throughput.SubmissionSetup
 	dial     func(ctx context.Context, address string) (net.Conn, error)
 	// inDoubt is the number of recipients in doubt before this round.
 	inDoubt int64
@@ -46,10 +44,10 @@ type testbed struct {
 
 // member is a node with its namespace and disk, which are nil on a plain testbed.
 type member struct {
-	*proc.Node // nil until the node is configured
-	name       string
-	host       *netns.Host
-	disk       *inject.Disk
+	*harness.Node // nil until the node is configured
+	name          string
+	host          *inject.Host
+	disk          *inject.Disk
 	// closeSocket stops the node's LMTP server. It is nil if there is none.
 	closeSocket func()
 }
@@ -83,7 +81,7 @@ func (tb *testbed) start(ctx context.Context) error {
 	}
 	if tb.o.Login {
 		var err error
-		if tb.accounts, err = submission.New(tb.dir); err != nil {
+		if tb.accounts, err = throughput.NewSubmissionSetup(tb.dir); err != nil {
 			return err
 		}
 		tb.dial = tb.accounts.Dial
@@ -91,9 +89,9 @@ func (tb *testbed) start(ctx context.Context) error {
 	for i := 1; i <= tb.o.Nodes; i++ {
 		tb.members = append(tb.members, &member{name: "n" + strconv.Itoa(i)})
 	}
-	to := trial.Options{Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes, Trust: proc.Loopback,
+	to := harness.TrialOptions{Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes, Trust: harness.LoopbackNetwork,
 		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: tb.configure, Smarthost: tb.o.Month || tb.o.smarthost}
-	if requirement(namespaces).missing(tb.o.Plain) == nil {
+	if requirement(needsNamespaces).missing(tb.o.Plain) == nil {
 		if err := tb.createNetwork(ctx, &to); err != nil {
 			return err
 		}
@@ -108,7 +106,7 @@ func (tb *testbed) start(ctx context.Context) error {
 		return err
 	}
 	to.SinkTLS = hopTLS
-	t, err := trial.Start(ctx, to)
+	t, err := harness.StartTrial(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -124,7 +122,7 @@ func (tb *testbed) start(ctx context.Context) error {
 
 // createDisk gives a member its own disk image, if disk images are available.
 func (tb *testbed) createDisk(ctx context.Context, m *member) (err error) {
-	if requirement(disks).missing(tb.o.Plain) != nil {
+	if requirement(needsDisks).missing(tb.o.Plain) != nil {
 		return nil
 	}
 	name := fmt.Sprintf("disk-%s-%d", m.name, len(tb.former)) // a lost member's name may be reused
@@ -134,16 +132,16 @@ func (tb *testbed) createDisk(ctx context.Context, m *member) (err error) {
 
 // createNetwork creates a namespace for each node and a resolver for the next hop's name, and adds them to the
 // options.
-func (tb *testbed) createNetwork(ctx context.Context, to *trial.Options) error {
+func (tb *testbed) createNetwork(ctx context.Context, to *harness.TrialOptions) error {
 	var names []string
 	for _, m := range tb.members {
 		names = append(names, m.name)
 	}
 	var err error
-	if tb.lab, err = netns.New(ctx, names); err != nil {
+	if tb.lab, err = inject.NewLab(ctx, names); err != nil {
 		return err
 	}
-	if tb.resolver, err = inject.ServeNames(netip.AddrPortFrom(tb.lab.Gateway, 53).String(), tb.lab.Gateway); err != nil {
+	if tb.resolver, err = inject.StartDNSServer(netip.AddrPortFrom(tb.lab.Gateway, 53).String(), tb.lab.Gateway); err != nil {
 		return err
 	}
 	for i, h := range tb.lab.Hosts {
@@ -170,7 +168,7 @@ func (tb *testbed) member(name string) *member {
 // quickly.
 func (tb *testbed) configure(node string, config []byte) []byte {
 	m := tb.member(node)
-	config = proc.KeepLog(config, logKeep)
+	config = harness.WithLogKeep(config, logKeep)
 	for from, to := range map[string]string{
 		"free_disk: 5GB":  "free_disk: 100MB", // from an older init
 		": 7d}":           ": 7d, free_disk: 100MB}",
@@ -243,23 +241,23 @@ func (tb *testbed) close() error {
 // tempPrefix starts the names of temporary directories. The process ID and "-" follow it.
 const tempPrefix = "quorumta-faults-"
 
-// sweep removes the disks, namespaces and directories left by killed runs.
-func sweep() error {
-	err := inject.SweepDisks(filepath.Join(os.TempDir(), tempPrefix), func(path string) bool { return !abandoned(path) })
-	if requirement(namespaces).missing(false) == nil {
-		err = errors.Join(err, netns.Sweep())
+// removeAbandoned removes the disks, namespaces and directories left by killed runs.
+func removeAbandoned() error {
+	err := inject.SweepDisks(filepath.Join(os.TempDir(), tempPrefix), func(path string) bool { return !isAbandoned(path) })
+	if requirement(needsNamespaces).missing(false) == nil {
+		err = errors.Join(err, inject.SweepLabs())
 	}
 	left, _ := filepath.Glob(filepath.Join(os.TempDir(), tempPrefix+"*")) // the pattern is valid
 	for _, dir := range left {
-		if abandoned(dir) {
+		if isAbandoned(dir) {
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}
 	return err
 }
 
-// abandoned reports whether path is in a temporary directory whose process has exited.
-func abandoned(path string) bool {
+// isAbandoned reports whether path is in a temporary directory whose process has exited.
+func isAbandoned(path string) bool {
 	digits, _, _ := strings.Cut(strings.TrimPrefix(path, filepath.Join(os.TempDir(), tempPrefix)), "-")
 	pid, err := strconv.Atoi(digits)
 	return err == nil && syscall.Kill(pid, 0) == syscall.ESRCH

@@ -8,11 +8,10 @@ import (
 	"time"
 
 	"quorumta/cluster/store/backup"
-	"quorumta/cluster/store/stream"
+	"quorumta/cluster/store/snapshot"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/memory"
 )
 
 // Write produces a valid backup in which each message is completed on the right day.
@@ -53,18 +52,18 @@ func TestWriteProducesValidHistory(t *testing.T) {
 
 // countCompleted checks a shard's history and returns its number of messages.
 func countCompleted(t *testing.T, shard io.Reader) (ended int) {
-	rows := &memory.Rows{}
-	pairs := stream.NewReader(shard)
+	rows := &state.MemoryRows{}
+	pairs := snapshot.NewReader(shard)
 	if _, err := pairs.Header(); err != nil {
 		t.Fatal(err)
 	}
 	if err := pairs.Body(func(key, value []byte) error { rows.Insert(key, value); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if days := state.Days(rows); len(days) != 4 || state.Count(rows) != (state.Counts{}) {
-		t.Errorf("days = %v and counts = %+v, want 4 days and an empty queue", days, state.Count(rows))
+	if days := state.HistoryDays(rows); len(days) != 4 || state.ReadCounts(rows) != (state.Counts{}) {
+		t.Errorf("days = %v and counts = %+v, want 4 days and an empty queue", days, state.ReadCounts(rows))
 	}
-	for _, day := range state.Days(rows) {
+	for _, day := range state.HistoryDays(rows) {
 		state.EachCompleted(rows, day, "", "~", func(p state.CompletedMessage) bool {
 			history := p.History()
 			if accepted, ok := history[0].Event.(*event.Accepted); !ok || len(history) < 3 || keys.DayOf(p.Last()) != day || accepted.ID != p.ID {

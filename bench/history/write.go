@@ -10,11 +10,10 @@ import (
 	"time"
 
 	"quorumta/cluster/store/backup"
-	"quorumta/cluster/store/stream"
+	"quorumta/cluster/store/snapshot"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/memory"
 )
 
 // Options describes the history to generate.
@@ -97,7 +96,7 @@ func (o Options) writeShard(ctx context.Context, to io.Writer, shard uint16) err
 			}
 		}
 	}
-	out := stream.NewWriter(to, stream.Header{Cluster: cluster, Shard: shard, Applied: uint64(count) + 1, Term: 1})
+	out := snapshot.NewWriter(to, snapshot.Header{Cluster: cluster, Shard: shard, Applied: uint64(count) + 1, Term: 1})
 	if row, ok := discarding.Get(keys.ShardKey()); ok {
 		if err := out.Pair(keys.ShardKey(), row); err != nil {
 			return err
@@ -115,7 +114,7 @@ func (o Options) writeShard(ctx context.Context, to io.Writer, shard uint16) err
 
 // streamingState is a shard state that writes out the rows of completed messages instead of storing them.
 type streamingState struct {
-	memory.Rows
+	state.MemoryRows
 	write func(key, value []byte) error
 	// err is the first write error.
 	err     error
@@ -128,7 +127,7 @@ func (s *streamingState) Insert(key, value []byte) { s.Set(key, value) }
 // Set implements state.Writer.
 func (s *streamingState) Set(key, value []byte) {
 	if key[0] != keys.Closed {
-		s.Rows.Set(key, value)
+		s.MemoryRows.Set(key, value)
 	} else if err := s.write(key, value); s.err == nil {
 		s.err = err
 	}

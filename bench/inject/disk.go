@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // Disk is an ext4 image mounted through a loop device.
@@ -56,7 +56,7 @@ func NewDisk(ctx context.Context, image, dir string, size int64) (*Disk, error) 
 		return nil, err
 	}
 	d := &Disk{Dir: dir, image: image}
-	if err := run(ctx, "mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=1,lazy_journal_init=1", image); err != nil {
+	if err := runCommand(ctx, "mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=1,lazy_journal_init=1", image); err != nil {
 		return nil, err
 	}
 	return d, d.mount(ctx)
@@ -71,9 +71,9 @@ func (d *Disk) mount(ctx context.Context) error {
 	}
 	device := string(bytes.TrimSpace(out))
 	// With discard, deleted files free their space in the image.
-	err = run(ctx, "mount", "-o", "discard", device, d.Dir)
+	err = runCommand(ctx, "mount", "-o", "discard", device, d.Dir)
 	// The device is released when its last user closes it.
-	return errors.Join(err, run(ctx, "losetup", "--detach", device))
+	return errors.Join(err, runCommand(ctx, "losetup", "--detach", device))
 }
 
 // From linux/fs.h and ext4.h: FIFREEZE, FITHAW, EXT4_IOC_SHUTDOWN.
@@ -122,12 +122,12 @@ func (d *Disk) ioctl(op string, request, argument uintptr) error {
 	return nil
 }
 
-// throttle is the cgroup file that limits write IOPS. It takes "major:minor n", where 0 means unlimited.
-const throttle = "/sys/fs/cgroup/blkio/blkio.throttle.write_iops_device"
+// diskThrottleFile is the cgroup file that limits write IOPS. It takes "major:minor n", where 0 means unlimited.
+const diskThrottleFile = "/sys/fs/cgroup/blkio/blkio.throttle.write_iops_device"
 
 // ThrottleAvailable returns an error if Slow cannot work on this machine.
 func ThrottleAvailable() error {
-	if _, err := os.Stat(throttle); err != nil {
+	if _, err := os.Stat(diskThrottleFile); err != nil {
 		return errors.New("the kernel has no blkio throttling in cgroup v1")
 	}
 	return nil
@@ -140,7 +140,7 @@ func (d *Disk) Slow(writes int) error {
 		return fmt.Errorf("find the device of %s: %w", d.Dir, err)
 	}
 	d.slowed = fmt.Sprintf("%d:%d", unix.Major(uint64(s.Dev)), unix.Minor(uint64(s.Dev)))
-	return os.WriteFile(throttle, fmt.Appendf(nil, "%s %d", d.slowed, writes), 0)
+	return os.WriteFile(diskThrottleFile, fmt.Appendf(nil, "%s %d", d.slowed, writes), 0)
 }
 
 // Quick removes the limit set by Slow.
@@ -150,7 +150,7 @@ func (d *Disk) Quick() error {
 	}
 	device := d.slowed
 	d.slowed = ""
-	return os.WriteFile(throttle, fmt.Appendf(nil, "%s 0", device), 0)
+	return os.WriteFile(diskThrottleFile, fmt.Appendf(nil, "%s 0", device), 0)
 }
 
 const fillName = "fill"
@@ -209,7 +209,7 @@ func (d *Disk) unmount(ctx context.Context) error {
 		if err == nil || errors.Is(err, unix.EINVAL) { // EINVAL: not mounted
 			return nil
 		}
-		if !errors.Is(err, unix.EBUSY) || !ctxtime.Sleep(ctx, 20*time.Millisecond) {
+		if !errors.Is(err, unix.EBUSY) || !timeutil.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("unmount %s: %w", d.Dir, err)
 		}
 	}
@@ -245,8 +245,8 @@ func SweepDisks(prefix string, keep func(path string) bool) error {
 	return errors.Join(errs...)
 }
 
-// run runs a command and includes its output in the error.
-func run(ctx context.Context, name string, args ...string) error {
+// runCommand runs a command and includes its output in the error.
+func runCommand(ctx context.Context, name string, args ...string) error {
 	if out, err := exec.CommandContext(ctx, name, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", name, err, bytes.TrimSpace(out))
 	}

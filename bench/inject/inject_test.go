@@ -16,15 +16,15 @@ import (
 
 	"github.com/miekg/dns"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // need skips the test if missing is not nil, or fails it in CI.
 func need(t *testing.T, missing error) {
 	t.Helper()
-	testenv.Root(t, "it injects faults through the kernel")
+	testenv.RequireRoot(t, "it injects faults through the kernel")
 	if missing != nil {
-		testenv.Absent(t, missing.Error())
+		testenv.SkipMissing(t, missing.Error())
 	}
 }
 
@@ -169,6 +169,10 @@ func TestSlowThrottlesWrites(t *testing.T) {
 
 // TestMain makes the test binary print its time for each input line if TELL_TIME is set.
 func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == shaperCommandName {
+		runShaper()
+		return
+	}
 	if os.Getenv("TELL_TIME") == "" {
 		os.Exit(m.Run())
 	}
@@ -226,7 +230,7 @@ func TestSetClockShiftsOnlyWallClock(t *testing.T) {
 
 func TestNamesResolveExceptDuringOutage(t *testing.T) {
 	host := netip.MustParseAddr("10.1.2.3")
-	n, err := ServeNames("127.0.0.1:0", host)
+	n, err := StartDNSServer("127.0.0.1:0", host)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // Load is one run of the generator.
@@ -91,5 +91,5 @@ func (l *Load) nextMessage(ctx context.Context) (n int64, ok bool) {
 		return n, true
 	}
 	due := l.started.Add(time.Duration(float64(n) / l.o.Rate * float64(time.Second)))
-	return n, ctxtime.Sleep(ctx, time.Until(due))
+	return n, timeutil.Sleep(ctx, time.Until(due))
 }

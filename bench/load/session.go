@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // session is one client with at most one connection. It belongs to one goroutine.
@@ -54,7 +54,7 @@ func (s *session) send(ctx context.Context, n int64) {
 			}
 			break
 		}
-		if !ctxtime.Sleep(ctx, allDownPause) {
+		if !timeutil.Sleep(ctx, allDownPause) {
 			rec.Class = Unsent
 			break
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // An exited grandchild's usage is counted, and Close leaves no processes or cgroup.

@@ -11,10 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
-	"quorumta/bench/trial"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // The terms of the bound in docs/retention.md, "Disk usage".
@@ -44,8 +43,8 @@ type DiskReport struct {
 	FinalLimit int64   `json:"final_limit"`
 	Reclaimed  float64 `json:"reclaimed_s"`
 	// Closest is the sample that came closest to its Bound, or exceeded it the most.
-	Closest Size  `json:"closest"`
-	Bound   int64 `json:"bound"`
+	Closest ResourceSample `json:"closest"`
+	Bound   int64          `json:"bound"`
 	// Entries is the length of each shard's log. NoIdleShard is set if the run needed an idle
 	// shard and had none.
 	Entries     []uint64 `json:"entries"`
@@ -72,11 +71,11 @@ func (o Options) editConfig(_ string, config []byte) []byte {
 	if o.LogKeep == 0 {
 		return config
 	}
-	return proc.KeepLog(config, fmt.Sprintf("%dMB", o.LogKeep/megabyte))
+	return harness.WithLogKeep(config, fmt.Sprintf("%dMB", o.LogKeep/megabyte))
 }
 
 // seedIdleShard sends the last node one message that is large enough for a bulk file.
-func seedIdleShard(ctx context.Context, t *trial.Trial) error {
+func seedIdleShard(ctx context.Context, t *harness.Trial) error {
 	last := t.Cluster.Nodes[len(t.Cluster.Nodes)-1]
 	r, err := t.Load(ctx, load.Options{Targets: []string{last.SMTP}, Sessions: 1, Count: 1, Size: 100_000})
 	if err == nil && r.Acknowledged != 1 {
@@ -87,7 +86,7 @@ func seedIdleShard(ctx context.Context, t *trial.Trial) error {
 
 // judgeDisk compares the samples with the bound, and waits for usage to return to its
 // baseline. The queue must be empty.
-func (r *Report) judgeDisk(ctx context.Context, o Options, t *trial.Trial) error {
+func (r *Report) judgeDisk(ctx context.Context, o Options, t *harness.Trial) error {
 	d, drained := &r.Disk, time.Now()
 	d.FinalLimit = d.Baseline + 2*r.Acknowledged*historyBytes + baselineSlack
 	for {
@@ -95,11 +94,11 @@ func (r *Report) judgeDisk(ctx context.Context, o Options, t *trial.Trial) error
 		if d.Final <= d.FinalLimit || time.Since(drained) > reclaimTime {
 			break
 		}
-		if err := ctxtime.Wait(ctx, time.Second); err != nil {
+		if err := timeutil.SleepErr(ctx, time.Second); err != nil {
 			return err
 		}
 	}
-	var status proc.Status
+	var status harness.ClusterStatus
 	if err := t.Cluster.Query(ctx, &status, "cluster", "status"); err != nil {
 		return fmt.Errorf("query the cluster status: %w", err)
 	}
@@ -137,19 +136,19 @@ func (r *Report) bound(at time.Time, logKeep int64, shards int) int64 {
 	first, last := r.Samples[0].At.Add(-sampleInterval), r.Samples[len(r.Samples)-1].At
 	history := int64(float64(r.Acknowledged*historyBytes) * at.Sub(first).Seconds() / last.Sub(first).Seconds())
 	bound := 2*(queue+history) + 3*logKeep + fixedBytes + r.Disk.Baseline // the baseline is the ballast
-	if slices.ContainsFunc(r.Acts, func(a Act) bool { return a.At.Before(at) && a.Back.After(since) }) {
+	if slices.ContainsFunc(r.Acts, func(a NodeRestart) bool { return a.At.Before(at) && a.Back.After(since) }) {
 		bound += 4 * logKeep * int64(shards)
 	}
 	return bound
 }
 
 // dataBytes returns the size of a node's data directory.
-func dataBytes(n *proc.Node) int64 {
-	return proc.DiskUse(filepath.Join(filepath.Dir(n.Config), "data"))
+func dataBytes(n *harness.Node) int64 {
+	return harness.DiskUsage(filepath.Join(filepath.Dir(n.Config), "data"))
 }
 
 // largestData returns the size of the largest data directory.
-func largestData(nodes []*proc.Node) (largest int64) {
+func largestData(nodes []*harness.Node) (largest int64) {
 	for _, n := range nodes {
 		largest = max(largest, dataBytes(n))
 	}

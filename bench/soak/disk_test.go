@@ -9,17 +9,17 @@ func TestDiskBound(t *testing.T) {
 	at := func(minute int) time.Time { return time.Date(2026, 1, 1, 0, minute, 0, 0, time.UTC) }
 	const logKeep, shards = 100 * megabyte, 3 // 700 MB, and 1,900 MB while a node is down
 	for name, c := range map[string]struct {
-		sample Size
+		sample ResourceSample
 		want   bool
 	}{
-		"within the bound":           {Size{At: at(5), Disk: 700 * megabyte}, true},
-		"above the bound":            {Size{At: at(5), Disk: 701 * megabyte}, false},
-		"a long queue":               {Size{At: at(5), Disk: 900 * megabyte, Queued: 100 * megabyte}, true},
-		"a node is down":             {Size{At: at(15), Disk: 1900 * megabyte}, true},
-		"too much even then":         {Size{At: at(15), Disk: 1901 * megabyte}, false},
-		"the node has long returned": {Size{At: at(22), Disk: 701 * megabyte}, false},
+		"within the bound":           {ResourceSample{At: at(5), Disk: 700 * megabyte}, true},
+		"above the bound":            {ResourceSample{At: at(5), Disk: 701 * megabyte}, false},
+		"a long queue":               {ResourceSample{At: at(5), Disk: 900 * megabyte, Queued: 100 * megabyte}, true},
+		"a node is down":             {ResourceSample{At: at(15), Disk: 1900 * megabyte}, true},
+		"too much even then":         {ResourceSample{At: at(15), Disk: 1901 * megabyte}, false},
+		"the node has long returned": {ResourceSample{At: at(22), Disk: 701 * megabyte}, false},
 	} {
-		r := Report{Acts: []Act{{At: at(10), Back: at(20)}}, Samples: Sizes{{At: at(0)}, c.sample, {At: at(30)}}}
+		r := Report{Acts: []NodeRestart{{At: at(10), Back: at(20)}}, Samples: ResourceSamples{{At: at(0)}, c.sample, {At: at(30)}}}
 		if r.findClosest(logKeep, shards); r.Disk.OK() != c.want {
 			t.Errorf("%s: OK() = %v for %+v, want %v", name, r.Disk.OK(), r.Disk, c.want)
 		}

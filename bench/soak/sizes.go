@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/measure"
-	"quorumta/bench/proc"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
-// Size is a sample of one node's resource usage.
-type Size struct {
+// ResourceSample is a sample of one node's resource usage.
+type ResourceSample struct {
 	Node string    `json:"node"`
 	At   time.Time `json:"at"`
 	// Memory is the resident memory and Disk the size of the data directory, in bytes.
@@ -21,16 +21,16 @@ type Size struct {
 	Queued int64 `json:"queued"`
 }
 
-// Sizes holds the samples of all nodes in chronological order.
-type Sizes []Size
+// ResourceSamples holds the samples of all nodes in chronological order.
+type ResourceSamples []ResourceSample
 
 // sampleInterval is the time between samples.
 const sampleInterval = 5 * time.Second
 
-// sample collects samples until ctx is done. It skips nodes that are down or unresponsive.
-func sample(ctx context.Context, nodes []*proc.Node) Sizes {
-	var all Sizes
-	for ctxtime.Wait(ctx, sampleInterval) == nil {
+// collectSamples collects samples until ctx is done. It skips nodes that are down or unresponsive.
+func collectSamples(ctx context.Context, nodes []*harness.Node) ResourceSamples {
+	var all ResourceSamples
+	for timeutil.SleepErr(ctx, sampleInterval) == nil {
 		for _, n := range nodes {
 			memory, _, err := n.Memory()
 			if err != nil {
@@ -40,7 +40,7 @@ func sample(ctx context.Context, nodes []*proc.Node) Sizes {
 			if err != nil {
 				continue
 			}
-			all = append(all, Size{Node: n.Name, At: time.Now(), Memory: memory, Disk: dataBytes(n),
+			all = append(all, ResourceSample{Node: n.Name, At: time.Now(), Memory: memory, Disk: dataBytes(n),
 				Goroutines: int(page["go_goroutine_count"]), Queued: int64(page["quorumta_queue_content_bytes"])})
 		}
 	}
@@ -48,8 +48,8 @@ func sample(ctx context.Context, nodes []*proc.Node) Sizes {
 }
 
 // Third returns the peak usage of any node in one third of the run, numbered from 0.
-func (s Sizes) Third(third int) Size {
-	var peak Size
+func (s ResourceSamples) Third(third int) ResourceSample {
+	var peak ResourceSample
 	for _, one := range s[len(s)*third/3 : len(s)*(third+1)/3] {
 		peak.Memory = max(peak.Memory, one.Memory)
 		peak.Disk = max(peak.Disk, one.Disk)
@@ -64,7 +64,7 @@ const maxGrowth = 1.2
 
 // Level reports whether memory and goroutine counts have leveled off. Disk usage is not checked, since the
 // history keeps growing.
-func (s Sizes) Level() bool {
+func (s ResourceSamples) Level() bool {
 	earlier, now := s.Third(1), s.Third(2)
 	return float64(now.Memory) <= maxGrowth*float64(earlier.Memory) && float64(now.Goroutines) <= maxGrowth*float64(earlier.Goroutines)
 }

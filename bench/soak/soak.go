@@ -11,12 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/bench/trial"
-	"quorumta/bench/verdict"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // Options configures Run.
@@ -43,8 +41,8 @@ type Options struct {
 	Say   func(string)
 }
 
-// mix is the distribution of message sizes, modeled on a company's relay.
-var mix = []struct {
+// messageSizeMix is the distribution of message sizes, modeled on a company's relay.
+var messageSizeMix = []struct {
 	size  int
 	share float64
 }{{2_000, 0.45}, {10_000, 0.40}, {100_000, 0.14}, {1_000_000, 0.01}}
@@ -60,8 +58,8 @@ const (
 // compareTime is the timeout for the deep comparison of replicas.
 const compareTime = 10 * time.Minute
 
-// Act records a kill or restart of a node, and when it was ready again.
-type Act struct {
+// NodeRestart records a kill or restart of a node, and when it was ready again.
+type NodeRestart struct {
 	Node string    `json:"node"`
 	Kill bool      `json:"kill"` // SIGKILL, else SIGTERM
 	At   time.Time `json:"at"`
@@ -70,10 +68,10 @@ type Act struct {
 
 // Report is the result of a soak test.
 type Report struct {
-	Seed    uint64 `json:"seed"`
-	Acts    []Act  `json:"acts"`
-	Samples Sizes  `json:"samples"`
-	// Acknowledged counts accepted messages. Refused lists the refusals and broken connections that no Act
+	Seed    uint64          `json:"seed"`
+	Acts    []NodeRestart   `json:"acts"`
+	Samples ResourceSamples `json:"samples"`
+	// Acknowledged counts accepted messages. Refused lists the refusals and broken connections that no NodeRestart
 	// explains.
 	Acknowledged int64          `json:"acknowledged"`
 	Refused      []load.Refusal `json:"refused,omitempty"`
@@ -85,7 +83,7 @@ type Report struct {
 	Bounces    int64 `json:"bounces"`
 	// Gap is the longest time without a 250, seconds.
 	Gap         float64         `json:"longest_gap_s"`
-	Verdict     verdict.Verdict `json:"verdict"`
+	Verdict     harness.Verdict `json:"verdict"`
 	Differences int             `json:"differences"`
 	Disk        DiskReport      `json:"disk"`
 }
@@ -117,8 +115,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	}
 	starting, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	t, err := trial.Start(starting, trial.Options{
-		Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Trust: proc.Loopback, Edit: o.editConfig,
+	t, err := harness.StartTrial(starting, harness.TrialOptions{
+		Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Trust: harness.LoopbackNetwork, Edit: o.editConfig,
 		Sink: sink.Mode{ErrorPercent: deferredPercent, Unknown: unknownRecipient},
 	})
 	if err != nil {
@@ -142,7 +140,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	for i, l := range loads {
 		wg.Go(func() { reports[i] = l.Run(running) })
 	}
-	wg.Go(func() { r.Samples = sample(running, t.Cluster.Nodes) })
+	wg.Go(func() { r.Samples = collectSamples(running, t.Cluster.Nodes) })
 	r.Acts, err = o.runOutages(running, t)
 	stop()
 	wg.Wait()
@@ -173,16 +171,16 @@ func Run(ctx context.Context, o Options) (Report, error) {
 }
 
 // loads returns one load for each message size in mix, and lastly that with an unknown recipient.
-func (o Options) loads(t *trial.Trial) ([]*load.Load, error) {
+func (o Options) loads(t *harness.Trial) ([]*load.Load, error) {
 	targets := t.Cluster.SMTP()
 	if o.IdleShard {
 		targets = targets[:len(targets)-1]
 	}
 	var streams []load.Options
-	for _, m := range mix {
+	for _, m := range messageSizeMix {
 		streams = append(streams, load.Options{Size: m.size, Rate: o.Rate * (1 - bouncingShare) * m.share})
 	}
-	streams = append(streams, load.Options{Size: mix[0].size, Rate: o.Rate * bouncingShare, Recipients: 2})
+	streams = append(streams, load.Options{Size: messageSizeMix[0].size, Rate: o.Rate * bouncingShare, Recipients: 2})
 	var loads []*load.Load
 	for _, stream := range streams {
 		stream.Targets = targets
@@ -223,21 +221,21 @@ func (o Options) outages() (plan []outage) {
 
 // runOutages stops and starts nodes as planned, and returns when ctx is done. A node is stopped only after the
 // previous one is ready again.
-func (o Options) runOutages(ctx context.Context, t *trial.Trial) ([]Act, error) {
+func (o Options) runOutages(ctx context.Context, t *harness.Trial) ([]NodeRestart, error) {
 	start := time.Now()
-	var actions []Act
+	var actions []NodeRestart
 	for _, next := range o.outages() {
-		if ctxtime.Wait(ctx, time.Until(start.Add(next.at))) != nil {
+		if timeutil.SleepErr(ctx, time.Until(start.Add(next.at))) != nil {
 			break
 		}
 		n := t.Cluster.Nodes[next.node]
-		action := Act{Node: n.Name, Kill: next.kill, At: time.Now()}
+		action := NodeRestart{Node: n.Name, Kill: next.kill, At: time.Now()}
 		if action.Kill {
 			n.Kill()
 		} else if err := n.Stop(context.WithoutCancel(ctx)); err != nil {
 			return actions, fmt.Errorf("stop %s: %w", n.Name, err)
 		}
-		_ = ctxtime.Wait(ctx, next.duration) // the node is needed for the verdict in any case
+		_ = timeutil.SleepErr(ctx, next.duration) // the node is needed for the verdict in any case
 		if err := n.Start(); err != nil {
 			return actions, err
 		}
@@ -256,7 +254,7 @@ func (o Options) runOutages(ctx context.Context, t *trial.Trial) ([]Act, error) 
 }
 
 // addLoadReports sums the acknowledged messages and collects the unexplained refusals.
-func (r *Report) addLoadReports(reports []load.Report, nodes []*proc.Node) {
+func (r *Report) addLoadReports(reports []load.Report, nodes []*harness.Node) {
 	names := map[string]string{}
 	for _, n := range nodes {
 		names[n.SMTP] = n.Name
@@ -279,7 +277,7 @@ const noticeWindow = 3 * time.Second
 
 // explained reports whether a refusal is a 421 or a broken connection caused by a planned stop of node.
 func (r *Report) explained(rejection load.Refusal, node string) bool {
-	return slices.ContainsFunc(r.Acts, func(a Act) bool {
+	return slices.ContainsFunc(r.Acts, func(a NodeRestart) bool {
 		return a.Node == node && !rejection.At.Before(a.At) && rejection.At.Before(a.Back.Add(noticeWindow)) &&
 			(rejection.Code == 0 || rejection.Code == 421)
 	})

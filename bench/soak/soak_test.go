@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 
 	"quorumta/bench/load"
 )
@@ -35,7 +35,7 @@ func TestShortSoakLosesNoMail(t *testing.T) {
 // A planned stop explains only 421 replies and broken connections, on that node and at that time.
 func TestRefusalsExplained(t *testing.T) {
 	at := func(s int) time.Time { return time.Date(2026, 1, 1, 0, 0, s, 0, time.UTC) }
-	r := Report{Acts: []Act{{Node: "n1", At: at(10), Back: at(14)}}}
+	r := Report{Acts: []NodeRestart{{Node: "n1", At: at(10), Back: at(14)}}}
 	for name, c := range map[string]struct {
 		rejection load.Refusal
 		node      string
@@ -55,11 +55,11 @@ func TestRefusalsExplained(t *testing.T) {
 }
 
 func TestLevelDetectsGrowth(t *testing.T) {
-	var level, grows, steady Sizes
+	var level, grows, steady ResourceSamples
 	for i := range 30 {
-		level = append(level, Size{Memory: int64(min(i, 10)) * 100, Goroutines: 50})
-		grows = append(grows, Size{Memory: int64(i) * 100, Goroutines: 50})
-		steady = append(steady, Size{Memory: 100, Goroutines: 50 + i*10})
+		level = append(level, ResourceSample{Memory: int64(min(i, 10)) * 100, Goroutines: 50})
+		grows = append(grows, ResourceSample{Memory: int64(i) * 100, Goroutines: 50})
+		steady = append(steady, ResourceSample{Memory: 100, Goroutines: 50 + i*10})
 	}
 	if !level.Level() || grows.Level() || steady.Level() {
 		t.Errorf("Level() = %v for stable usage, %v for growing memory and %v for growing goroutines, want true, false, false", level.Level(), grows.Level(), steady.Level())

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 // Kind is the type of an Event. The meaning of a kind never changes.

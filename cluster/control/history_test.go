@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/reconcile"
-	"quorumta/internal/test/testenv"
+	"quorumta/cluster/controller"
+	"quorumta/internal/testenv"
 )
 
 // history simulates a cluster randomly. Nodes join, leave, die and return with or without their data, and
@@ -23,7 +23,7 @@ type history struct {
 	index   uint64
 	process map[string]string // the running incarnation; "" while the node is down
 	last    map[string]string // the incarnation that ran last
-	config  map[control.ShardID][]reconcile.Server
+	config  map[control.ShardID][]controller.ConfigServer
 	full    map[control.ShardID]bool // the shard holds mail
 	// ended is the seal since which no proposal to the shard has been in flight.
 	ended     map[control.ShardID]uint64
@@ -38,7 +38,7 @@ func TestRandomHistoriesKeepInvariantsAndConverge(t *testing.T) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			h := &history{
 				t: t, rand: rand.New(rand.NewPCG(seed, 1)), process: map[string]string{}, last: map[string]string{},
-				config: map[control.ShardID][]reconcile.Server{}, full: map[control.ShardID]bool{}, ended: map[control.ShardID]uint64{}, used: map[control.ShardID]bool{},
+				config: map[control.ShardID][]controller.ConfigServer{}, full: map[control.ShardID]bool{}, ended: map[control.ShardID]uint64{}, used: map[control.ShardID]bool{},
 			}
 			h.found(1 + h.rand.IntN(5))
 			for range 300 {
@@ -159,9 +159,9 @@ func (h *history) facts() control.ObservedState {
 }
 
 // allSealed reports whether every current and planned replica is alive and can confirm the seal.
-func (h *history) allSealed(s control.Shard, servers []reconcile.Server) bool {
+func (h *history) allSealed(s control.Shard, servers []controller.ConfigServer) bool {
 	return !slices.ContainsFunc(s.Replicas, func(id string) bool { return !h.live(id) }) &&
-		!slices.ContainsFunc(servers, func(x reconcile.Server) bool { return !h.live(x.ID) })
+		!slices.ContainsFunc(servers, func(x controller.ConfigServer) bool { return !h.live(x.ID) })
 }
 
 // decide applies the events that control.Next returns.
@@ -219,7 +219,7 @@ func (h *history) check(before control.Map, s control.Shard) {
 		}
 		h.used[s.ID] = true
 		for _, id := range s.Founders {
-			h.config[s.ID] = append(h.config[s.ID], reconcile.Server{ID: id, Voter: true})
+			h.config[s.ID] = append(h.config[s.ID], controller.ConfigServer{ID: id, Voter: true})
 		}
 		return
 	}
@@ -242,7 +242,7 @@ func (h *history) reconcile() {
 			continue
 		}
 		self := v[h.rand.IntN(len(v))] // any live voter may be the leader
-		step := reconcile.Next(h.config[id], s.Replicas, reconcile.ObservedState{
+		step := controller.NextConfigStep(h.config[id], s.Replicas, controller.ReplicaObservation{
 			Self: self, Live: h.live, CaughtUp: func(id string) bool { return h.live(id) && h.rand.IntN(2) == 0 },
 			Lost: func(string) bool { return false },
 		})
@@ -254,15 +254,15 @@ func (h *history) reconcile() {
 }
 
 // after returns the configuration after the step.
-func after(servers []reconcile.Server, step reconcile.Step) []reconcile.Server {
+func after(servers []controller.ConfigServer, step controller.ConfigStep) []controller.ConfigServer {
 	servers = slices.Clone(servers)
-	i := slices.IndexFunc(servers, func(s reconcile.Server) bool { return s.ID == step.ID })
+	i := slices.IndexFunc(servers, func(s controller.ConfigServer) bool { return s.ID == step.ID })
 	switch step.Action {
-	case reconcile.AddNonvoter:
-		return append(servers, reconcile.Server{ID: step.ID})
-	case reconcile.AddVoter:
+	case controller.StepAddNonvoter:
+		return append(servers, controller.ConfigServer{ID: step.ID})
+	case controller.StepAddVoter:
 		servers[i].Voter = true
-	case reconcile.Remove:
+	case controller.StepRemove:
 		return slices.Delete(servers, i, i+1)
 	}
 	return servers
@@ -349,7 +349,7 @@ func (h *history) rest() {
 	}
 }
 
-func voters(servers []reconcile.Server) (ids []string) {
+func voters(servers []controller.ConfigServer) (ids []string) {
 	for _, s := range servers {
 		if s.Voter {
 			ids = append(ids, s.ID)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 // MaxItemBytes is the maximum size of an item's content in bytes. The content must fit into one log entry.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 // EncryptionLevel is the first format version in which the map records encryption keys.

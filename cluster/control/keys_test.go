@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 type keyIDs = []encryption.KeyID

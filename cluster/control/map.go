@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 // ShardID identifies a Raft group. 0 is the control group, and shards start at 1.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 // An item's hash confirms a guess at its content, and so does a label such as a configuration's digest. Witnesses
@@ -71,6 +71,6 @@ func (m Map) NeedsEncryption(x Item) bool {
 	if x.Empty() {
 		return false
 	}
-	privateKey, _ := encryption.SealedWith(x.Private)
+	privateKey, _ := encryption.SealingKeyID(x.Private)
 	return x.Key != m.ActiveKey || (m.Level >= privateItemsLevel && privateKey != m.ActiveKey)
 }

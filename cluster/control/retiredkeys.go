@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 const (

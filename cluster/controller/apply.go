@@ -21,14 +21,16 @@ type Batch interface {
 	Delete(key []byte)
 }
 
-// ContentPrefix is the prefix of the rows that hold the items' contents.
-const ContentPrefix = "item/"
+// ItemContentPrefix is the prefix of the rows that hold the items' contents.
+const ItemContentPrefix = "item/"
 
 // contentKey returns the key of an item's content.
-func contentKey(number uint64) []byte { return fmt.Appendf(nil, ContentPrefix+"%020d", number) }
+func contentKey(number uint64) []byte { return fmt.Appendf(nil, ItemContentPrefix+"%020d", number) }
 
-// Content returns the stored content of the item with the given number.
-func Content(view View, number uint64) (content []byte, ok bool) { return view.Get(contentKey(number)) }
+// ItemContent returns the stored content of the item with the given number.
+func ItemContent(view View, number uint64) (content []byte, ok bool) {
+	return view.Get(contentKey(number))
+}
 
 // Apply applies the log entry at index to the control group's state, and returns the new map. ok is false if
 // the change is rejected. It panics on a change that this version does not support, which stops the replica.
@@ -37,7 +39,7 @@ func Apply(view View, batch Batch, index uint64, entry []byte) (m control.Map, o
 	if err != nil {
 		panic(err)
 	}
-	m, err = Read(view).Apply(index, change)
+	m, err = ReadMap(view).Apply(index, change)
 	if errors.Is(err, control.ErrUnknown) {
 		panic(err)
 	}
@@ -58,8 +60,8 @@ func Apply(view View, batch Batch, index uint64, entry []byte) (m control.Map, o
 	return m, true
 }
 
-// Read returns the cluster map in the control group's state. Its version is 0 before the first change.
-func Read(view View) (m control.Map) {
+// ReadMap returns the cluster map in the control group's state. Its version is 0 before the first change.
+func ReadMap(view View) (m control.Map) {
 	text, ok := view.Get([]byte(mapKey))
 	if !ok {
 		return m

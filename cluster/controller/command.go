@@ -8,30 +8,30 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
 )
 
 // Values of Command.Act. They may change only with the cluster's format version.
 const (
-	Join      = "join"
-	Remove    = "remove"
-	Token     = "token"
-	Redeem    = "redeem"
-	Shards    = "shards"
-	Upgrade   = "upgrade"
-	Skip      = "skip"
-	Announce  = "announce"
-	Grant     = "grant"
-	Revoke    = "revoke"
-	Trust     = "trust"
-	StoreItem = "keep"
-	Cordon    = "cordon"
-	Uncordon  = "uncordon"
-	Replicas  = "replicas"
+	ActionJoin          = "join"
+	ActionRemove        = "remove"
+	ActionCreateToken   = "token"
+	ActionRedeemToken   = "redeem"
+	ActionSetShards     = "shards"
+	ActionUpgrade       = "upgrade"
+	ActionSkip          = "skip"
+	ActionAnnounce      = "announce"
+	ActionGrant         = "grant"
+	ActionRevoke        = "revoke"
+	ActionTrust         = "trust"
+	ActionStoreItem     = "keep"
+	ActionCordon        = "cordon"
+	ActionUncordon      = "uncordon"
+	ActionRaiseReplicas = "replicas"
 
-	AbandonKey    = "abandon_key"
-	ReactivateKey = "reactivate_key"
+	ActionAbandonKey    = "abandon_key"
+	ActionReactivateKey = "reactivate_key"
 )
 
 // Command is a command for the leader of the control group.
@@ -52,7 +52,7 @@ type Command struct {
 	Authorities [][]byte `json:"authorities,omitempty"`
 
 	Item *control.Item `json:"item,omitempty"`
-	// Content is the item's content. For StoreItem, Index is the number of the previous version, and Count is how
+	// Content is the item's content. For ActionStoreItem, Index is the number of the previous version, and Count is how
 	// many versions to retain.
 	Content []byte `json:"content,omitempty"`
 
@@ -81,49 +81,49 @@ func (c *Controller) ExecuteLocally(ctx context.Context, o Command) error {
 func (c *Controller) execute(ctx context.Context, o Command) error {
 	return c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
 		switch o.Act {
-		case Join:
+		case ActionJoin:
 			events, err := m.Join(o.Member, c.o.Sight.Alive)
 			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.LiveReports(m)))
-		case Remove:
+		case ActionRemove:
 			events, err := m.Remove(o.Name, o.Force, c.o.Sight.Alive)
 			if len(events) > 0 && !o.Force {
 				err = m.CheckKeysRemain(o.Name, c.o.Sight.keyReports(m).Held)
 			}
 			return events, err
-		case Token:
+		case ActionCreateToken:
 			return m.MakeToken(o.Secret, c.o.Now(), o.Expires)
-		case Redeem:
+		case ActionRedeemToken:
 			events, err := m.Redeem(o.Secret, c.o.Now(), o.Member, c.o.Sight.Alive)
 			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.LiveReports(m)))
-		case Shards:
+		case ActionSetShards:
 			return m.SetShardCount(o.Count)
-		case Replicas:
+		case ActionRaiseReplicas:
 			return m.RaiseReplicas(o.Count)
-		case Cordon, Uncordon:
-			return m.Cordon(o.Name, o.Act == Cordon)
-		case Upgrade:
+		case ActionCordon, ActionUncordon:
+			return m.Cordon(o.Name, o.Act == ActionCordon)
+		case ActionUpgrade:
 			return m.Upgrade()
-		case Skip:
+		case ActionSkip:
 			return m.Skip(o.Shard, o.Index, o.Force, c.o.Sight.poisonedReplicas(o.Shard))
-		case Announce:
+		case ActionAnnounce:
 			return m.Announce(o.Member)
-		case Grant:
+		case ActionGrant:
 			if o.Access == nil {
 				break
 			}
 			return m.Grant(*o.Access, c.o.Now())
-		case Revoke:
+		case ActionRevoke:
 			return m.Revoke(o.Name, o.By, c.o.Now())
-		case Trust:
+		case ActionTrust:
 			return m.Trust(o.Before, o.Authorities)
-		case StoreItem:
+		case ActionStoreItem:
 			if o.Item == nil {
 				break
 			}
 			return c.storeItem(m, o)
-		case ReactivateKey:
+		case ActionReactivateKey:
 			return m.ReactivateKey(o.Key, c.o.Sight.keyReports(m).Held)
-		case AbandonKey:
+		case ActionAbandonKey:
 			return m.AbandonKey(o.Key, c.o.Sight.keyReports(m).Held)
 		}
 		return nil, fmt.Errorf("the leader of the control group is too old to support the command %q; upgrade all nodes, then try again", o.Act)
@@ -146,7 +146,7 @@ func (c *Controller) Submit(ctx context.Context, o Command) error {
 			}
 			last = err
 			if unknown != nil {
-				last = errmark.With(err, unknown)
+				last = errutil.Mark(err, unknown)
 			}
 			if !c.o.Again(err) {
 				return last
@@ -158,7 +158,7 @@ func (c *Controller) Submit(ctx context.Context, o Command) error {
 		select {
 		case <-time.After(commandRetryDelay):
 		case <-ctx.Done():
-			return errmark.With(fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)", last), c.o.NotLeader)
+			return errutil.Mark(fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)", last), c.o.NotLeader)
 		}
 	}
 }

@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
+	"quorumta/internal/timeutil"
 )
 
 const (
-	// interval is how often the control group's leader checks whether the map should change.
-	interval = time.Second
+	// controlInterval is how often the control group's leader checks whether the map should change.
+	controlInterval = time.Second
 	// commandTimeout limits a command. While the control group has no leader, the command is retried every
 	// commandRetryDelay.
 	commandTimeout    = 10 * time.Second
@@ -81,7 +81,7 @@ func New(o Options) *Controller {
 // Run periodically commits the changes that control.Next calls for while this node leads the control group,
 // until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
-	tick := ctxtime.NewTicker(interval)
+	tick := timeutil.NewAlignedTicker(controlInterval)
 	defer tick.Stop()
 	for {
 		if _, ok := c.o.Group.Term(); ok {
@@ -107,7 +107,7 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 	for {
 		term, ok := c.o.Group.Term()
 		if !ok {
-			return errmark.With(errors.New("cannot change the cluster's membership or settings: this node is not the leader of the control group"), c.o.NotLeader)
+			return errutil.Mark(errors.New("cannot change the cluster's membership or settings: this node is not the leader of the control group"), c.o.NotLeader)
 		}
 		m := c.o.Group.Map()
 		first := c.o.First()

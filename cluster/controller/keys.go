@@ -5,12 +5,12 @@ import (
 	"fmt"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/survey"
+	"quorumta/cluster/health"
 )
 
 // keyReports collects what the live members report about encryption keys.
 func (s Observation) keyReports(m control.Map) control.KeyReports {
-	return survey.KeyReports(m, s.LiveReports(m))
+	return health.SummarizeKeyReports(m, s.LiveReports(m))
 }
 
 // updateKeys activates a key that all full nodes have, records which keys are still in use, and encrypts all items
@@ -50,7 +50,7 @@ func (c *Controller) reencryptOne(m control.Map) []control.Event {
 	return nil
 }
 
-// storeItem returns the events for a StoreItem command. The leader encrypts the content, so that no item is stored
+// storeItem returns the events for a ActionStoreItem command. The leader encrypts the content, so that no item is stored
 // unencrypted once a key is active, however old the map of the command's sender is.
 func (c *Controller) storeItem(m control.Map, o Command) ([]control.Event, error) {
 	ring := c.o.Ring()

@@ -2,7 +2,7 @@ package controller
 
 import (
 	"quorumta/cluster/control"
-	"quorumta/cluster/peers"
+	"quorumta/cluster/health"
 )
 
 // Observation is a node's observation of the cluster: the cluster map, its own status and the other members'
@@ -11,8 +11,8 @@ type Observation struct {
 	// Self and Incarnation identify this node.
 	Self, Incarnation string
 	Map               func() control.Map
-	Own               func() peers.Report
-	Peers             *peers.Peers
+	Own               func() health.Report
+	Peers             *health.PeerMonitor
 }
 
 // Alive reports whether the member responds and has the incarnation in the map.
@@ -64,7 +64,7 @@ func (s Observation) observedState() control.ObservedState {
 // stopped because of a panic.
 func (s Observation) poisonedReplicas(shard control.ShardID) map[string]uint64 {
 	all := map[string]uint64{}
-	record := func(name string, r peers.Report) {
+	record := func(name string, r health.Report) {
 		if at := r.Shards[shard].Poison; at != 0 {
 			all[name] = at
 		}

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/peers"
+	"quorumta/cluster/health"
 )
 
 // LiveReports returns the reports of the live members, by name.
-func (s Observation) LiveReports(m control.Map) map[string]peers.Report {
-	reports := map[string]peers.Report{s.Self: s.Own()}
+func (s Observation) LiveReports(m control.Map) map[string]health.Report {
+	reports := map[string]health.Report{s.Self: s.Own()}
 	for _, x := range m.Members {
 		if o, alive := s.Peers.Get(x.Name); alive && x.Name != s.Self && o.Report.Incarnation == x.Incarnation {
 			reports[x.Name] = o.Report
@@ -23,7 +23,7 @@ func (s Observation) LiveReports(m control.Map) map[string]peers.Report {
 // checkReplacement fails if x would replace a member without which a shard cannot regain a quorum. The old
 // incarnation can never return afterward, and the new one cannot vote until a quorum has added it. A member
 // that is down counts as working, since the shard only has to wait for it.
-func checkReplacement(m control.Map, x control.Member, live map[string]peers.Report) error {
+func checkReplacement(m control.Map, x control.Member, live map[string]health.Report) error {
 	old, has := m.Member(x.Name)
 	if !has || old.Incarnation == x.Incarnation {
 		return nil
@@ -49,7 +49,7 @@ func checkReplacement(m control.Map, x control.Member, live map[string]peers.Rep
 }
 
 // hasLeader reports whether a live member is the shard's active leader.
-func hasLeader(shard control.ShardID, live map[string]peers.Report) bool {
+func hasLeader(shard control.ShardID, live map[string]health.Report) bool {
 	for _, r := range live {
 		if r.Shards[shard].Office != nil {
 			return true

@@ -13,8 +13,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 // RPC methods.
@@ -139,7 +139,7 @@ func (c *Counters) Run(ctx context.Context) error {
 func runPeriodically(ctx context.Context, f func(context.Context)) {
 	for ctx.Err() == nil {
 		f(ctx)
-		ctxtime.Sleep(ctx, ctxtime.UntilTick(maintenanceInterval))
+		timeutil.Sleep(ctx, timeutil.UntilAlignedTick(maintenanceInterval))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 )
 
 // testCluster simulates nodes in virtual time. They can die, restart and be partitioned.

@@ -2,8 +2,6 @@ package group
 
 import (
 	"context"
-
-	"quorumta/cluster/group/checkpoint"
 )
 
 // Checkpoint proposes an entry at which every replica computes a digest of its state, and returns the
@@ -13,7 +11,7 @@ func (g *Group) Checkpoint(ctx context.Context, id [16]byte, deep bool) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	entry := checkpoint.Entry(id, deep)
+	entry := newCheckpointEntry(id, deep)
 	if _, err := r.propose(ctx, entry, nil); err != nil {
 		return nil, err
 	}
@@ -21,6 +19,6 @@ func (g *Group) Checkpoint(ctx context.Context, id [16]byte, deep bool) ([]byte,
 }
 
 // DigestAt waits until this replica has applied the checkpoint, and returns its digest there.
-func (g *Group) DigestAt(ctx context.Context, checkpoint []byte) (checkpoint.Digest, error) {
+func (g *Group) DigestAt(ctx context.Context, checkpoint []byte) (Digest, error) {
 	return g.fsm.Digests.Wait(ctx, checkpoint)
 }

@@ -9,22 +9,22 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store/raftlog"
-	"quorumta/cluster/store/transfer"
+	"quorumta/cluster/store/snapshot"
 )
 
 const (
 	// The log is retained for a replica that makes no progress for shortRetention, or for
-	// longRetention if a snapshot would be expensive: larger than both cheapSnapshot and the
+	// longRetention if a snapshot would be expensive: larger than both cheapSnapshotBytes and the
 	// entries that the replica is missing.
-	shortRetention = 8 * time.Second
-	longRetention  = time.Hour
-	cheapSnapshot  = 64 << 20
+	shortRetention     = 8 * time.Second
+	longRetention      = time.Hour
+	cheapSnapshotBytes = 64 << 20
 	// transferGap is the longest pause between two chunks of a running snapshot transfer.
 	transferGap = 30 * time.Second
 )
 
-// lag is the applied index of a replica, and when it was last seen to make progress.
-type lag struct {
+// replicaLag is the applied index of a replica, and when it was last seen to make progress.
+type replicaLag struct {
 	applied uint64
 	since   time.Time
 }
@@ -51,7 +51,7 @@ func (g *Group) CompactLog() {
 		return
 	}
 	g.chunks.pins.ReleaseUpTo(g.o.Shard, needed)
-	err = errors.Join(g.deleteBefore(needed), g.fetcher.Discard(transfer.PinIdleTimeout, g.removeIncoming))
+	err = errors.Join(g.deleteBefore(needed), g.fetcher.Discard(snapshot.PinIdleTimeout, g.removeIncoming))
 	if err != nil && g.o.Failed() == nil && !errors.Is(err, raftlog.ErrDropped) {
 		g.o.Log.Warn("failed to compact the log; the next pass will retry", "shard", g.o.Shard, "err", err)
 	}
@@ -90,7 +90,7 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 	transferred := g.chunks.pins.LastTransfer(g.o.Shard)
 	needed := own
 	slowest := own
-	lagging := map[raft.ServerID]lag{}
+	lagging := map[raft.ServerID]replicaLag{}
 	for _, s := range replicas {
 		if s.ID == g.o.Self {
 			continue
@@ -101,7 +101,7 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 		}
 		l, seen := g.lags[s.ID]
 		if !seen || l.applied != applied {
-			l = lag{applied, now}
+			l = replicaLag{applied, now}
 		}
 		if transferred.After(l.since) {
 			l.since = transferred
@@ -119,7 +119,7 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 }
 
 // retains reports whether the log is still retained for a lagging replica.
-func (g *Group) retains(l lag, now time.Time) bool {
+func (g *Group) retains(l replicaLag, now time.Time) bool {
 	switch stalled := now.Sub(l.since); {
 	case stalled < shortRetention:
 		return true
@@ -127,7 +127,7 @@ func (g *Group) retains(l lag, now time.Time) bool {
 		return false
 	}
 	snapshot, err := g.o.State.DiskBytes()
-	return err != nil || snapshot > max(cheapSnapshot, g.o.Entries.BytesFrom(l.applied))
+	return err != nil || snapshot > max(cheapSnapshotBytes, g.o.Entries.BytesFrom(l.applied))
 }
 
 // deleteBefore deletes the entries before the index, as far as the snapshot covers them. The

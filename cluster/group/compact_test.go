@@ -7,9 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fetch"
-	"quorumta/cluster/store/transfer"
-	"quorumta/internal/test/sim"
+	"quorumta/cluster/store/snapshot"
+	"quorumta/test/sim"
 )
 
 // An open view blocks the reclaimer, so its release must not depend on the reclaimer's next pass.
@@ -24,7 +23,7 @@ func TestInstalledSnapshotIsReleasedWithoutCompaction(t *testing.T) {
 		if err := l.put("key"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.g.chunks.pins.Pin(t.Context(), 1, 1, 0, func() transfer.View { return l.g.View() }); err != nil {
+		if _, err := l.g.chunks.pins.Pin(t.Context(), 1, 1, 0, func() snapshot.PinnableView { return l.g.View() }); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -51,7 +50,7 @@ func TestSmallSnapshotLeavesNoPin(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, size, err := l.g.chunks.Pin(t.Context(), 1)
-		if err != nil || size == 0 || size > fetch.MaxUnchunked {
+		if err != nil || size == 0 || size > maxUnchunkedBytes {
 			t.Fatalf("Pin() = %d bytes, %v; want a small snapshot", size, err)
 		}
 		if l.g.chunks.pins.Pinned(1) {

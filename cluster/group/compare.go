@@ -10,11 +10,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/internal/history"
 	"quorumta/cluster/transport"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 // Replicas compare their histories when they open, periodically, and before a leader resumes sending (PROTOCOL
@@ -34,7 +33,7 @@ const (
 
 // historyReport is what a replica tells another in a comparison.
 type historyReport struct {
-	history.Summary
+	HistorySummary
 	// Full is set unless older terms are omitted.
 	Full bool `json:"full,omitempty"`
 	// Stored is the last committed entry that the sender has on disk. Seen is the last one that it has seen the
@@ -55,7 +54,7 @@ func (r *replica) compareLoop(ctx context.Context) {
 				r.helpers.Go(func() { _ = r.compareWith(ctx, s.ID, false) }) // a peer that is down compares when it opens
 			}
 		}
-		if !ctxtime.Sleep(ctx, ctxtime.UntilTick(compareInterval)) {
+		if !timeutil.Sleep(ctx, timeutil.UntilAlignedTick(compareInterval)) {
 			return
 		}
 	}
@@ -110,7 +109,7 @@ func (r *replica) handleComparison(peer raft.ServerID, request []byte) ([]byte, 
 // reportHistory returns this replica's report for a peer.
 func (r *replica) reportHistory(peer raft.ServerID, full bool) historyReport {
 	g := r.g
-	report := historyReport{Summary: g.history.Summary(), Full: full, Seen: g.observed.Stored(peer)}
+	report := historyReport{HistorySummary: g.history.Summary(), Full: full, Seen: g.observed.Stored(peer)}
 	report.Stored = min(report.Committed.Index, g.history.Stored())
 	if !full {
 		report.Starts = report.Starts[max(len(report.Starts)-recentStarts, 0):]
@@ -127,7 +126,7 @@ func (r *replica) reportHistory(peer raft.ServerID, full bool) historyReport {
 func (r *replica) evaluateReport(peer raft.ServerID, report historyReport) {
 	g := r.g
 	own := g.history.Summary()
-	if conflict := history.Compare(own, report.Summary); conflict != nil {
+	if conflict := compareHistories(own, report.HistorySummary); conflict != nil {
 		r.resolveConflict(peer, report.Leads, conflict)
 		return
 	}
@@ -145,7 +144,7 @@ func (r *replica) evaluateReport(peer raft.ServerID, report historyReport) {
 	catchingUp := g.catchingUp.Load()
 	switch {
 	case stored < report.Seen && (report.Voter || !catchingUp) && !r.isSoleVoter():
-		g.disqualify(rolledBack(peer, report.Seen, stored))
+		g.disqualify(rollbackError(peer, report.Seen, stored))
 	case catchingUp && report.Voter && !g.pausedForSpace():
 		_ = g.setCatchingUp(false) // an error fails the store
 	}
@@ -168,7 +167,7 @@ func (r *replica) resolveConflict(peer raft.ServerID, peerLeads bool, conflict e
 		}
 	}
 	if (peerLeads || 2*opposed > len(voters)) && !r.isSoleVoter() {
-		g.disqualify(divergedFrom(peer, conflict))
+		g.disqualify(divergenceError(peer, conflict))
 	}
 }
 
@@ -196,7 +195,7 @@ func (g *Group) setCatchingUp(is bool) error {
 // growing, until ctx is done. While it grows, the appends do that.
 func (r *replica) saveCommittedLoop(ctx context.Context) {
 	log := r.g.o.Entries
-	for size := log.Size(); ctxtime.Sleep(ctx, ctxtime.UntilTick(watchInterval)); size = log.Size() {
+	for size := log.Size(); timeutil.Sleep(ctx, timeutil.UntilAlignedTick(watchInterval)); size = log.Size() {
 		if log.Size() == size && !r.g.pausedForSpace() {
 			_ = log.SaveCommitted() // an error fails the store
 		}

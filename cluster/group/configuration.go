@@ -8,9 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/group/journal"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 // splitVoters separates voters from non-voters.
@@ -27,13 +25,13 @@ func splitVoters(servers []raft.Server) (voters, nonvoters []raft.ServerID) {
 
 // committedConfig returns the newest Raft configuration known to be committed. Its index is 0 if there is
 // none.
-func (g *Group) committedConfig() fold.Configuration {
-	var c fold.Configuration
+func (g *Group) committedConfig() committedConfiguration {
+	var c committedConfiguration
 	if newest := g.fsm.LatestConfiguration(); newest != nil {
 		c = *newest
 	}
 	if labels, err := g.o.Snapshots.List(); err == nil && len(labels) > 0 && labels[0].ConfigurationIndex > c.Index {
-		c = fold.Configuration{Index: labels[0].ConfigurationIndex, Servers: labels[0].Configuration.Servers}
+		c = committedConfiguration{Index: labels[0].ConfigurationIndex, Servers: labels[0].Configuration.Servers}
 	}
 	return c
 }
@@ -57,7 +55,7 @@ func (r *replica) isMember(id raft.ServerID) bool {
 // mayBeNewVoter reports whether a candidate may have been made a voter by entries that this replica lacks: it
 // has a longer log, and the cluster map assigns the shard to it (PROTOCOL 56). now is nil until Raft has
 // started.
-func (r *replica) mayBeNewVoter(now *raft.Raft, candidate raft.ServerID, end journal.Position) bool {
+func (r *replica) mayBeNewVoter(now *raft.Raft, candidate raft.ServerID, end logPosition) bool {
 	if now == nil || r.g.o.Assigned == nil {
 		return false
 	}
@@ -137,14 +135,14 @@ func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raf
 	}
 	servers, base, settled := g.Configuration()
 	if !settled {
-		return errmark.With(fmt.Errorf("another change to the replicas of shard %d is in progress", g.o.Shard), ErrNotLeader)
+		return errutil.Mark(fmt.Errorf("another change to the replicas of shard %d is in progress", g.o.Shard), ErrNotLeader)
 	}
 	target, err := next(slices.Clone(servers))
 	if err != nil || slices.Equal(target, servers) {
 		return err
 	}
 	if !r.change.begin(r, target) {
-		return errmark.With(fmt.Errorf("another change to the replicas of shard %d is in progress", g.o.Shard), ErrNotLeader)
+		return errutil.Mark(fmt.Errorf("another change to the replicas of shard %d is in progress", g.o.Shard), ErrNotLeader)
 	}
 	g.o.Log.Info("changing the shard's configuration", "shard", g.o.Shard, "from", formatServers(servers), "to", formatServers(target))
 	_, err = r.awaitThen(ctx, func() { r.change.end(r) }, func() raft.Future { return make(r.raft, base) })

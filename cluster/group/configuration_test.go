@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // inGrowingGroup runs f with count replicas, of which the first found are initial members. The others run and

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // Followers that agree that their leader has failed elect another one at once, although its lease may still be
@@ -59,7 +59,7 @@ func (r *replica) watchLeader(ctx context.Context) {
 		wait := time.Until(r.raft.LastContact().Add(limit))
 		switch {
 		case isLeader(r.raft): // stepping down counts as contact, so no silence can reach the limit earlier
-			wait = min(limit, ctxtime.UntilTick(watchInterval))
+			wait = min(limit, timeutil.UntilAlignedTick(watchInterval))
 		case wait <= 0:
 			wait = limit / 4
 		}
@@ -104,7 +104,7 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 			return nil
 		}
 	case r.refusesConnections(probeCtx, s.leader):
-		for time.Since(s.contact) < settleTime && ctxtime.Sleep(ctx, settleTime-time.Since(s.contact)) {
+		for time.Since(s.contact) < settleTime && timeutil.Sleep(ctx, settleTime-time.Since(s.contact)) {
 			s.contact = r.raft.LastContact()
 		}
 		s.contact = r.raft.LastContact()
@@ -123,7 +123,7 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 func (r *replica) probeLeader(ctx context.Context, s *suspicion) ([]byte, error) {
 	for {
 		response, err := r.agent.Call(ctx, string(s.leader), successionRequest(queryLeader, s.term))
-		if !errors.Is(err, wire.ErrUnreachable) || errors.Is(err, syscall.ECONNREFUSED) || !ctxtime.Sleep(ctx, probePause) {
+		if !errors.Is(err, wire.ErrUnreachable) || errors.Is(err, syscall.ECONNREFUSED) || !timeutil.Sleep(ctx, probePause) {
 			return response, err
 		}
 	}
@@ -163,7 +163,7 @@ func (r *replica) replaceLeader(ctx context.Context, s *suspicion) {
 			r.g.metrics.countFailover()
 			return
 		}
-		if !ctxtime.Sleep(ctx, pollPause) {
+		if !timeutil.Sleep(ctx, pollPause) {
 			return
 		}
 	}

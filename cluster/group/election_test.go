@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // connectPromises enables early elections, and serves Options.Promises over the replica's port.

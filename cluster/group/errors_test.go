@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // forceSnapshotTransfer makes a follower miss entries that the leader then compacts. before is called while it

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/transport"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 // A leader can be elected while the lease of an earlier one is still valid. It commits entries at once, which
@@ -186,7 +186,7 @@ func (r *replica) awaitEarlierLeases(ctx context.Context, term uint64, voters []
 					case <-ctx.Done():
 					}
 				}
-				if (err == nil && p.Final) || !ctxtime.Sleep(ctx, promisesPause) {
+				if (err == nil && p.Final) || !timeutil.Sleep(ctx, promisesPause) {
 					return
 				}
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/transport"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // Until every member supports early elections (election.go), a leader whose process has exited is replaced as
@@ -23,12 +23,12 @@ const (
 	// minPollTimeout is the minimum time allowed for polling the other replicas. Waiting longer costs nothing
 	// while the leader's lease may still be valid.
 	minPollTimeout = 500 * time.Millisecond
-	// headStart is how long the replica that should win delays its campaign.
-	headStart = 60 * time.Millisecond
+	// candidateHeadStart is how long the replica that should win delays its campaign.
+	candidateHeadStart = 60 * time.Millisecond
 	// A process that is being killed can lose its connections a moment before its listener, so it is probed
 	// several times.
-	probes     = 6
-	probePause = 20 * time.Millisecond
+	maxLeaderProbes = 6
+	probePause      = 20 * time.Millisecond
 )
 
 // failover describes a fast failover from a leader that is suspected to be dead.
@@ -79,7 +79,7 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 		if !ok {
 			return false
 		}
-		if !ctxtime.Sleep(ctx, time.Until(o.at)) {
+		if !timeutil.Sleep(ctx, time.Until(o.at)) {
 			return false
 		}
 		if _, now := r.raft.LeaderWithID(); now != leader && now != "" {
@@ -138,24 +138,24 @@ func (r *replica) planCampaign(ctx context.Context, leader raft.ServerID) (o cam
 		}
 	}
 	if o.best {
-		o.at = last.Add(headStart)
+		o.at = last.Add(candidateHeadStart)
 	}
 	return o, true
 }
 
-// agreement is the assessment of another replica that also finds the leader dead.
-type agreement struct {
+// agreeingAssessment is the assessment of another replica that also finds the leader dead.
+type agreeingAssessment struct {
 	LeaderAssessment
 	expires time.Time // when its Wait expires
 }
 
 // pollReplicas requests the assessment of the other replicas, and returns those that find the leader dead within
 // the time limit.
-func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replicas []raft.ServerID, timeout time.Duration) map[raft.ServerID]agreement {
+func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replicas []raft.ServerID, timeout time.Duration) map[raft.ServerID]agreeingAssessment {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var mu sync.Mutex
-	all := map[raft.ServerID]agreement{}
+	all := map[raft.ServerID]agreeingAssessment{}
 	var queries sync.WaitGroup
 	for _, id := range replicas {
 		if id == leader || id == r.g.o.Self {
@@ -168,7 +168,7 @@ func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replic
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			all[id] = agreement{s, time.Now().Add(s.Wait)}
+			all[id] = agreeingAssessment{s, time.Now().Add(s.Wait)}
 		})
 	}
 	queries.Wait()
@@ -199,11 +199,11 @@ func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) Leader
 // refusesConnections reports whether the leader's port refuses connections, which shows that its process is
 // gone.
 func (r *replica) refusesConnections(ctx context.Context, leader raft.ServerID) bool {
-	for range probes {
+	for range maxLeaderProbes {
 		if r.g.o.Peers.Refused(ctx, leader) {
 			return true
 		}
-		if !ctxtime.Sleep(ctx, probePause) {
+		if !timeutil.Sleep(ctx, probePause) {
 			return false
 		}
 	}

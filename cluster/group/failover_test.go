@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // testPeers implements Peers for replicas in one process.
@@ -120,7 +120,7 @@ func TestFailoverWaitsForOtherPromises(t *testing.T) {
 		if !r.runFailover(context.Background(), first.o.Self) {
 			t.Fatal("runFailover() = false, want true")
 		}
-		if elapsed := time.Since(start); elapsed < more+headStart {
+		if elapsed := time.Since(start); elapsed < more+candidateHeadStart {
 			t.Errorf("the campaign started after %v, before the other replica's wait of %v had ended", elapsed, more)
 		}
 		if len(g.waits) != 0 {

@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
-	"quorumta/internal/test/sim"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/test/sim"
 )
 
 // load proposes entries of 50 kB, numbered from from up to to.

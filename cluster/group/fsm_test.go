@@ -11,9 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/checkpoint"
-	"quorumta/cluster/group/fold"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // The state and the running digest do not depend on how entries are batched or where their data is stored.
@@ -111,7 +109,7 @@ func TestRunningDigestCoversEntriesOrderAndResults(t *testing.T) {
 // refusing is a machine that returns a different result and writes nothing.
 type refusing struct{ testMachine }
 
-func (*refusing) Apply(fold.View, fold.Batch, fold.Entry) []fold.Result { return []fold.Result{9} }
+func (*refusing) Apply(View, Batch, Entry) []Result { return []Result{9} }
 
 // A panic discards its whole batch, and nothing is applied afterward.
 func TestPanicInApplyDiscardsItsBatch(t *testing.T) {
@@ -141,7 +139,7 @@ func TestPanicInApplyDiscardsItsBatch(t *testing.T) {
 // A checkpoint's digest excludes later entries in the same batch.
 func TestCheckpointExcludesLaterEntriesInBatch(t *testing.T) {
 	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*testReplica) {
-		entry := checkpoint.Entry([16]byte{1}, true)
+		entry := newCheckpointEntry([16]byte{1}, true)
 		entry.Index, entry.Term, entry.Type = 3, 1, raft.LogCommand
 		before := &raft.Log{Index: 2, Term: 1, Type: raft.LogCommand, Data: []byte("a")}
 		after := &raft.Log{Index: 4, Term: 1, Type: raft.LogCommand, Data: []byte("b")}

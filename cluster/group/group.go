@@ -16,24 +16,19 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
-	"quorumta/cluster/group/fetch"
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/group/internal/history"
-	"quorumta/cluster/group/patience"
 	"quorumta/cluster/store"
-	"quorumta/cluster/store/mark"
 	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/snapshot"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 const (
 	// MaxEntry is the maximum size of a proposed entry, in bytes.
 	MaxEntry = 1 << 20
-	// Entries of at least largeEntry bytes are throttled to largeInFlight bytes in flight (PROTOCOL 12).
-	largeEntry    = 64 << 10
-	largeInFlight = 4 << 20
+	// Entries of at least largeEntryBytes bytes are throttled to maxLargeBytesInFlight bytes in flight (PROTOCOL 12).
+	largeEntryBytes       = 64 << 10
+	maxLargeBytesInFlight = 4 << 20
 	// reopenPause keeps a replica that fails repeatedly from reopening in a tight loop.
 	reopenPause = 100 * time.Millisecond
 )
@@ -48,7 +43,7 @@ type Options struct {
 	Entries   *raftlog.Log
 	State     *store.State
 	Snapshots *snapshot.Store
-	Mark      *mark.Mark
+	Mark      *raftlog.HighWaterMark
 	Flush     func() error
 	Failed    func() error
 	// Machine is nil for a witness, which votes and stores recent log entries but applies nothing (PROTOCOL
@@ -83,7 +78,7 @@ type Options struct {
 	Promises func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)
 	Early    func() bool
 	// Heartbeat is Raft's heartbeat and election timeout, the minimum time that a follower waits for an
-	// unresponsive leader. A leader may request up to patience.MaxTimeout (PROTOCOL 50) once Patient reports that
+	// unresponsive leader. A leader may request up to MaxTimeout (PROTOCOL 50) once Patient reports that
 	// every member supports such requests.
 	Heartbeat, MostHeartbeat time.Duration
 	Patient                  func() bool
@@ -108,7 +103,7 @@ type Options struct {
 	// is skipped.
 	Skip func(index uint64) bool
 	// Poison saves an entry that panicked when applied, so that an operator can inspect it, and returns its
-	// location (see poison.Saver). If it is nil, the entry is not saved.
+	// location (see Saver). If it is nil, the entry is not saved.
 	Poison func(shard uint16, index uint64, data []byte) (place string, err error)
 	Log    *slog.Logger
 	Meter  metric.Meter
@@ -128,26 +123,26 @@ type Peers interface {
 // Group is one shard on this node. Its methods are safe for concurrent use.
 type Group struct {
 	o        Options
-	fsm      *fold.FSM
+	fsm      *FSM
 	metrics  *instruments
 	inFlight *semaphore.Weighted
-	chunks   sharedSnapshots // serves snapshots to other replicas
-	fetcher  *fetch.Fetcher  // downloads snapshots from them
-	warnings witnessWarnings // owned by the replica's main loop
+	chunks   sharedSnapshots  // serves snapshots to other replicas
+	fetcher  *snapshotFetcher // downloads snapshots from them
+	warnings witnessWarnings  // owned by the replica's main loop
 
 	// These fields hold the state from which Raft's timeouts are derived. They outlive each replica.
 	reloads   sync.Mutex // held while Raft's configuration is read and changed
-	promise   *patience.Promise
+	promise   *timeoutPromise
 	roundTrip atomic.Int64 // returned by RoundTrip
 
 	// These fields record what CompactLog has observed of the other replicas.
-	lags map[raft.ServerID]lag // replicas that are behind this one; owned by CompactLog
+	lags map[raft.ServerID]replicaLag // replicas that are behind this one; owned by CompactLog
 	// confirmed is an index that all replicas have applied. A replica reports less for a
 	// while after a restart, but still has those entries in its log.
 	confirmed atomic.Uint64
 
-	history      *history.History
-	observed     history.Peers
+	history      *termHistory
+	observed     peerHistories
 	catchingUp   atomic.Bool           // see catchingUpKey
 	disqualified atomic.Pointer[error] // set by disqualify
 
@@ -165,11 +160,11 @@ func New(o Options) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
-	promise, err := patience.Open(o.Entries, o.Heartbeat)
+	promise, err := openTimeoutPromise(o.Entries, o.Heartbeat)
 	if err != nil {
 		return nil, err
 	}
-	h, err := history.Open(o.Entries, o.State, o.Snapshots)
+	h, err := openTermHistory(o.Entries, o.State, o.Snapshots)
 	if err != nil {
 		return nil, err
 	}
@@ -178,14 +173,14 @@ func New(o Options) (*Group, error) {
 		o:        o,
 		metrics:  m,
 		promise:  promise,
-		inFlight: semaphore.NewWeighted(largeInFlight),
+		inFlight: semaphore.NewWeighted(maxLargeBytesInFlight),
 		chunks:   newSharedSnapshots(o.Shard, o.State, o.Snapshots),
 		wake:     make(chan struct{}, 1),
 		halted:   make(chan struct{}),
 	}
 	_, chunked := g.snapshotStores()
-	g.fetcher = fetch.New(chunked)
-	g.fsm = fold.New(fold.Options{
+	g.fetcher = newSnapshotFetcher(chunked)
+	g.fsm = NewFSM(FSMOptions{
 		Shard:     o.Shard,
 		Machine:   o.Machine,
 		State:     o.State,
@@ -281,7 +276,7 @@ func (g *Group) replica() (*replica, error) {
 	case g.stopped != nil:
 		return nil, fmt.Errorf("%w: %w", ErrStopped, g.stopped)
 	case g.current == nil:
-		return nil, errmark.With(errors.New("this node's replica of the shard is not running"), ErrNotLeader)
+		return nil, errutil.Mark(errors.New("this node's replica of the shard is not running"), ErrNotLeader)
 	}
 	return g.current, nil
 }
@@ -317,10 +312,10 @@ func (g *Group) HasUnsyncedEntries() bool { return g.o.Entries.Synced() != math.
 
 // mustStepDown reports whether this replica's disk is so slow that it must stop acting as the leader and let
 // the others elect a new one (PROTOCOL 30).
-func (g *Group) mustStepDown() bool { return g.DiskAge() > SlowDisk && !g.o.Excused() }
+func (g *Group) mustStepDown() bool { return g.DiskAge() > SlowDiskAge && !g.o.Excused() }
 
 // stuckApplyAge is the time after which applying an entry counts as a stalled disk, whatever the cause.
 const stuckApplyAge = 5 * time.Second
 
-// SlowDisk is how long a write may be pending before the disk counts as slow.
-const SlowDisk = time.Second
+// SlowDiskAge is how long a write may be pending before the disk counts as slow.
+const SlowDiskAge = time.Second

@@ -19,12 +19,10 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/group/patience"
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
-	"quorumta/internal/test/sim"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/test/sim"
 )
 
 // testMachine stores each entry's data as a key. Some special entries make it panic or stall.
@@ -38,10 +36,10 @@ type testMachine struct {
 
 func (s *testMachine) Restored() { s.restored.Add(1) }
 
-func (*testMachine) Skipped(fold.View, fold.Batch, fold.Entry) []fold.Result { return nil }
-func (*testMachine) Publish()                                                {}
+func (*testMachine) Skipped(View, Batch, Entry) []Result { return nil }
+func (*testMachine) Publish()                            {}
 
-func (s *testMachine) Apply(view fold.View, batch fold.Batch, e fold.Entry) []fold.Result {
+func (s *testMachine) Apply(view View, batch Batch, e Entry) []Result {
 	switch string(e.Data) {
 	case "panic":
 		panic("as told")
@@ -53,7 +51,7 @@ func (s *testMachine) Apply(view fold.View, batch fold.Batch, e fold.Entry) []fo
 		view.Get([]byte("before"))
 	}
 	batch.Set(e.Data, []byte("1"))
-	return []fold.Result{fold.Result(len(e.Data))}
+	return []Result{Result(len(e.Data))}
 }
 
 func (s *testMachine) Lead(term uint64) {
@@ -165,7 +163,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	must(err)
 	b.o = Options{
 		Shard: 1, Self: raft.ServerID(name + "/i"), Flush: b.store.FlushState, Failed: func() error { return nil },
-		Machine: b.machine, Peers: noPeers{}, Heartbeat: time.Second, MostHeartbeat: patience.MaxTimeout, Patient: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
+		Machine: b.machine, Peers: noPeers{}, Heartbeat: time.Second, MostHeartbeat: MaxTimeout, Patient: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
 		Connect: func(lost func(string)) *wire.Layer { return b.port.Open(1, lost) }, Framed: func() bool { return true },
 		Excused: func() bool { return false }, Passive: func() bool { return b.passive }, Log: log, Meter: meter,
 	}

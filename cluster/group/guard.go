@@ -8,20 +8,17 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/group/internal/history"
-	"quorumta/cluster/group/journal"
 	"quorumta/cluster/transport"
 )
 
 // errRolledBack means that the replica has fewer committed entries than it has acknowledged.
 var errRolledBack = errors.New("this node's disk has been rolled back")
 
-// rollbackAlertFor is how long the metric reports a rollback, which the rebuild would otherwise soon hide.
-const rollbackAlertFor = time.Hour
+// rollbackAlertDuration is how long the metric reports a rollback, which the rebuild would otherwise soon hide.
+const rollbackAlertDuration = time.Hour
 
-// guard implements transport.Guard for one open replica.
-type guard struct {
+// historyGuard implements transport.Guard for one open replica.
+type historyGuard struct {
 	r *replica
 	// started is the replica's Raft instance. Requests may arrive while it is still nil.
 	started *atomic.Pointer[raft.Raft]
@@ -29,11 +26,11 @@ type guard struct {
 	storedTerm uint64
 }
 
-var _ transport.Guard = guard{}
+var _ transport.Guard = historyGuard{}
 
 // CheckRequest implements transport.Guard. It stops the replica if the leader's entries contradict its own.
 // That needs no cooperation from the leader, which may be an older version.
-func (d guard) CheckRequest(rpc raft.RPC) error {
+func (d historyGuard) CheckRequest(rpc raft.RPC) error {
 	g := d.r.g
 	if err := g.disqualification(); err != nil {
 		return err
@@ -49,13 +46,13 @@ func (d guard) CheckRequest(rpc raft.RPC) error {
 	case *raft.InstallSnapshotRequest:
 		leader = req.ID
 		term = req.Term
-		conflict = g.history.Check(history.Entry{Index: req.LastLogIndex, Term: req.LastLogTerm})
+		conflict = g.history.Check(EntryID{Index: req.LastLogIndex, Term: req.LastLogTerm})
 	}
 	// A deposed leader may lack committed entries. The terms are read last, so that they cover what was compared.
-	if conflict == nil || term < max(d.storedTerm, termOf(d.started.Load()), g.history.Committed().Term) {
+	if conflict == nil || term < max(d.storedTerm, raftTerm(d.started.Load()), g.history.Committed().Term) {
 		return nil
 	}
-	g.disqualify(divergedFrom(raft.ServerID(leader), conflict))
+	g.disqualify(divergenceError(raft.ServerID(leader), conflict))
 	return g.disqualification()
 }
 
@@ -65,7 +62,7 @@ func (g *Group) checkAppend(req *raft.AppendEntriesRequest) error {
 	if req.PrevLogEntry == 0 && len(req.Entries) == 0 { // a heartbeat
 		return nil
 	}
-	if err := g.history.Check(history.Entry{Index: req.PrevLogEntry, Term: req.PrevLogTerm}); err != nil {
+	if err := g.history.Check(EntryID{Index: req.PrevLogEntry, Term: req.PrevLogTerm}); err != nil {
 		return err
 	}
 	known := max(g.history.Stored(), g.history.Committed().Index)
@@ -73,7 +70,7 @@ func (g *Group) checkAppend(req *raft.AppendEntriesRequest) error {
 		if l.Index > known {
 			break
 		}
-		if err := g.history.Check(history.EntryOf(l)); err != nil {
+		if err := g.history.Check(entryIDOf(l)); err != nil {
 			return err
 		}
 	}
@@ -84,16 +81,16 @@ func (g *Group) checkAppend(req *raft.AppendEntriesRequest) error {
 // MayVote implements transport.Guard. It refuses a candidate whose history conflicts with ours, or whose log
 // ends before the last entry known to be committed. The latter can win only with the vote of a
 // replica that has been rolled back, so refusing it never delays a legitimate election.
-func (d guard) MayVote(candidate raft.ServerID, index, term uint64) bool {
+func (d historyGuard) MayVote(candidate raft.ServerID, index, term uint64) bool {
 	g := d.r.g
 	committed := g.observed.LastCommitted(g.history.Committed())
-	end := journal.Position{Term: term, Index: index}
-	return !g.observed.Conflicts(candidate) && end.Compare(journal.Position{Term: committed.Term, Index: committed.Index}) >= 0
+	end := logPosition{Term: term, Index: index}
+	return !g.observed.Conflicts(candidate) && end.Compare(logPosition{Term: committed.Term, Index: committed.Index}) >= 0
 }
 
 // BeforeSend implements transport.Guard. It compares histories with the peer, unless they agreed recently. A
 // snapshot overwrites the peer's data, so it always needs a comparison.
-func (d guard) BeforeSend(peer raft.ServerID, snapshot bool) error {
+func (d historyGuard) BeforeSend(peer raft.ServerID, snapshot bool) error {
 	g := d.r.g
 	if !snapshot && g.observed.Agrees(peer) {
 		return nil
@@ -109,7 +106,7 @@ func (d guard) BeforeSend(peer raft.ServerID, snapshot bool) error {
 
 // AfterAppend implements transport.Guard. A follower that may have restarted, or that has lost entries, is
 // compared again before it gets more.
-func (d guard) AfterAppend(peer raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+func (d historyGuard) AfterAppend(peer raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	observed := &d.r.g.observed
 	switch {
 	case resp != nil && resp.Success:
@@ -120,16 +117,16 @@ func (d guard) AfterAppend(peer raft.ServerID, args *raft.AppendEntriesRequest, 
 	}
 }
 
-// divergedFrom returns the reason for stopping a replica whose history conflicts with a peer's.
-func divergedFrom(peer raft.ServerID, conflict error) error {
+// divergenceError returns the reason for stopping a replica whose history conflicts with a peer's.
+func divergenceError(peer raft.ServerID, conflict error) error {
 	return fmt.Errorf("%w, probably because disks were restored from snapshots (compared with %s, %w). It may hold the only copy of some messages. "+
 		`If several nodes were rolled back, follow "VM snapshots and file-level backups" in docs/backup.md. `+
 		"Otherwise stop the node, move its data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory",
-		fold.ErrDiverged, peer, conflict)
+		ErrDiverged, peer, conflict)
 }
 
-// rolledBack returns the reason for stopping a replica that a peer has seen with more entries than it has.
-func rolledBack(peer raft.ServerID, acknowledged, stored uint64) error {
+// rollbackError returns the reason for stopping a replica that a peer has seen with more entries than it has.
+func rollbackError(peer raft.ServerID, acknowledged, stored uint64) error {
 	return fmt.Errorf("%w: the Raft log ends at entry %d, although %s has seen it reach entry %d: %w", errRolledBack, stored, peer, acknowledged, errRejoin)
 }
 
@@ -152,11 +149,11 @@ func (g *Group) disqualification() error {
 // metrics. It ignores other reasons for stopping.
 func (g *Group) reportDisqualified(reason error) {
 	switch {
-	case errors.Is(reason, fold.ErrDiverged):
+	case errors.Is(reason, ErrDiverged):
 		g.metrics.setDiverged(true)
 	case errors.Is(reason, errRolledBack):
 		g.metrics.setRolledBack(true)
-		time.AfterFunc(rollbackAlertFor, func() { g.metrics.setRolledBack(false) })
+		time.AfterFunc(rollbackAlertDuration, func() { g.metrics.setRolledBack(false) })
 	default:
 		return
 	}

@@ -10,9 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fold"
 	"quorumta/cluster/store"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // putAll commits each key on the leader.
@@ -155,7 +154,7 @@ func TestForkedReplicaStopsAndKeepsItsData(t *testing.T) {
 				late.o.Disqualified = func(reason error) { recorded <- reason }
 				late.restart()
 				wait(t, "the third replica stops", func() bool { return late.g.Err() != nil })
-				if err := <-recorded; !errors.Is(err, fold.ErrDiverged) || errors.Is(err, store.ErrDamaged) {
+				if err := <-recorded; !errors.Is(err, ErrDiverged) || errors.Is(err, store.ErrDamaged) {
 					t.Errorf("Disqualified(%v), want only ErrDiverged", err)
 				}
 				if !slices.Equal(logOf(t, late), log) || !slices.Equal(keys(late), state) {
@@ -201,7 +200,7 @@ func TestContradictingRequestStopsTheReplica(t *testing.T) {
 				if err := first.g.mustReplica(t).trans.AppendEntries(to, raft.ServerAddress(to), req, &resp); err == nil {
 					t.Errorf("AppendEntries() = %+v, want an error", resp)
 				}
-				wait(t, "the follower stops", func() bool { return errors.Is(follower.g.Err(), fold.ErrDiverged) })
+				wait(t, "the follower stops", func() bool { return errors.Is(follower.g.Err(), ErrDiverged) })
 			})
 		})
 	}

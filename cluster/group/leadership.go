@@ -21,7 +21,7 @@ const proposalDrainTimeout = 100 * time.Millisecond
 func (r *replica) leadershipLoop(ctx context.Context) {
 	defer r.endExclusivity()
 	defer r.deactivateLeadership()
-	var reached chan barrier
+	var reached chan barrierResult
 	var reclaimed time.Time
 	for {
 		select {
@@ -63,8 +63,8 @@ func (r *replica) leadershipLoop(ctx context.Context) {
 	}
 }
 
-// barrier is the result of a new leader's first barrier.
-type barrier struct {
+// barrierResult is the result of a new leader's first barrier.
+type barrierResult struct {
 	term uint64
 	err  error
 }
@@ -72,8 +72,8 @@ type barrier struct {
 // startBarrier applies a barrier in the background, which ensures that all entries of earlier terms are
 // applied, and returns a channel for the result. The term is read from the barrier's log entry, the only
 // reliable source.
-func (r *replica) startBarrier(ctx context.Context) chan barrier {
-	reached := make(chan barrier, 1)
+func (r *replica) startBarrier(ctx context.Context) chan barrierResult {
+	reached := make(chan barrierResult, 1)
 	r.helpers.Go(func() {
 		index, err := r.await(ctx, func() raft.Future { return r.raft.Barrier(0) })
 		var at raft.Log
@@ -87,7 +87,7 @@ func (r *replica) startBarrier(ctx context.Context) chan barrier {
 			case <-ctx.Done():
 			}
 		}
-		reached <- barrier{at.Term, err}
+		reached <- barrierResult{at.Term, err}
 	})
 	return reached
 }

@@ -2,13 +2,11 @@ package group
 
 import (
 	"errors"
-
-	"quorumta/cluster/group/fold"
 )
 
 // Machine is a shard's replicated state machine.
 type Machine interface {
-	fold.Machine
+	Applier
 	// Lead is called when this node has become the leader in term and has applied all entries of earlier
 	// terms. It must not block. Unlead is called when that leadership ends. The calls alternate and come from
 	// one goroutine per shard.
@@ -19,7 +17,7 @@ type Machine interface {
 // Errors returned by the methods of Group.
 var (
 	// ErrNotLeader means that nothing was proposed. Retry at the leader, or use another shard. Errors
-	// with another cause add it with errmark.With, which keeps the match for errors.Is but omits its text.
+	// with another cause add it with errutil.Mark, which keeps the match for errors.Is but omits its text.
 	ErrNotLeader = errors.New("the node is not the leader of the shard")
 	// ErrUnknownOutcome means that the entry may or may not commit. Query the same shard until the outcome is
 	// known (PROTOCOL 19).

@@ -26,13 +26,13 @@ type instruments struct {
 	leader      metric.Int64Gauge
 	lag         metric.Int64Gauge
 	stranded    metric.Int64Gauge
-	timeouts
+	timeoutGauges
 
 	witnessLeading, diverged, rolledBack metric.Int64Gauge
 }
 
-// timeouts holds the gauges for the adaptive heartbeat timeout (PROTOCOL 50).
-type timeouts struct{ heartbeat, roundTrip metric.Float64Gauge }
+// timeoutGauges holds the gauges for the adaptive heartbeat timeout (PROTOCOL 50).
+type timeoutGauges struct{ heartbeat, roundTrip metric.Float64Gauge }
 
 // newInstruments registers the metrics of one shard.
 func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {

@@ -7,9 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fetch"
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/group/journal"
 	"quorumta/cluster/store"
 )
 
@@ -24,7 +21,7 @@ func Bootstrap(o Options, servers []raft.Server) error {
 	if err != nil {
 		return fmt.Errorf("cannot bootstrap shard %d: %w", o.Shard, err)
 	}
-	log := &journal.LogStore{Log: o.Entries, Mark: o.Mark, Snaps: o.Snapshots, Folded: o.State.Applied, Uncache: o.Entries.Uncache,
+	log := &guardedLogStore{shardLog: o.Entries, Mark: o.Mark, Snaps: o.Snapshots, Folded: o.State.Applied, Uncache: o.Entries.Uncache,
 		Begin: func() error { return nil }, Leads: func() bool { return false }}
 	last, _ := o.Entries.Tail()
 	label, _ := o.Snapshots.Label()
@@ -74,8 +71,8 @@ func (g *Group) prepare() (empty bool, err error) {
 	if empty && (g.o.Joining == nil || !g.o.Joining()) {
 		return false, fmt.Errorf("the replica has neither a log nor a snapshot: %w", errRejoin)
 	}
-	have := journal.Position{Term: lastTerm, Index: last}.Later(journal.Position{Term: labelTerm, Index: label})
-	if highWater := journal.MarkOf(g.o.Mark); have.Compare(highWater) < 0 {
+	have := logPosition{Term: lastTerm, Index: last}.Later(logPosition{Term: labelTerm, Index: label})
+	if highWater := highWaterPosition(g.o.Mark); have.Compare(highWater) < 0 {
 		return false, fmt.Errorf("the Raft log has lost entries: it ends at entry %d of term %d, although entry %d of term %d had been written to disk: %w",
 			have.Index, have.Term, highWater.Index, highWater.Term, errRejoin)
 	}
@@ -112,7 +109,7 @@ func (g *Group) isSnapshotOutdated(index, term uint64) bool {
 
 // mustRejectSnapshot reports whether a snapshot at index and term is outdated, or the disk is too full for one.
 func (g *Group) mustRejectSnapshot(index, term uint64) bool {
-	return g.lacksSpaceFor(fetch.MaxUnchunked) || g.isSnapshotOutdated(index, term)
+	return g.lacksSpaceFor(maxUnchunkedBytes) || g.isSnapshotOutdated(index, term)
 }
 
 // restoreReceived restores a received snapshot that has not been restored yet, if there is one.
@@ -126,7 +123,7 @@ func (g *Group) restoreReceived() error {
 	}
 	_, r, err := g.o.Snapshots.Open(id)
 	if err != nil {
-		return fold.Unrestorable(fmt.Errorf("cannot open the received snapshot: %w", err))
+		return wrapRestoreError(fmt.Errorf("cannot open the received snapshot: %w", err))
 	}
 	err = errors.Join(g.o.State.Restore(r), r.Close())
 	g.fsm.Replaced()
@@ -134,7 +131,7 @@ func (g *Group) restoreReceived() error {
 		err = g.o.Snapshots.Restored(id)
 	}
 	if err != nil {
-		return fold.Unrestorable(fmt.Errorf("cannot restore the received snapshot (log entry %d): %w", index, err))
+		return wrapRestoreError(fmt.Errorf("cannot restore the received snapshot (log entry %d): %w", index, err))
 	}
 	return nil
 }

@@ -10,12 +10,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/journal"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
-func (b *testReplica) journal() *journal.LogStore {
-	return &journal.LogStore{Log: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
+func (b *testReplica) journal() *guardedLogStore {
+	return &guardedLogStore{shardLog: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
 		Begin: func() error { return nil }, Installed: func() {}, Leads: func() bool { return false }}
 }
 
@@ -74,13 +73,13 @@ func TestFollowerUncachesAppliedEntries(t *testing.T) {
 func TestTruncationLowersHighWaterMark(t *testing.T) {
 	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		b.fill(1, 59)
-		if at := journal.MarkOf(b.o.Mark); at != (journal.Position{Term: 1, Index: 59}) {
+		if at := highWaterPosition(b.o.Mark); at != (logPosition{Term: 1, Index: 59}) {
 			t.Fatalf("mark = %v, want entry 59", at)
 		}
 		if err := b.journal().DeleteRange(30, 59); err != nil {
 			t.Fatal(err)
 		}
-		if at := journal.MarkOf(b.o.Mark); at != (journal.Position{Term: 1, Index: 29}) {
+		if at := highWaterPosition(b.o.Mark); at != (logPosition{Term: 1, Index: 29}) {
 			t.Errorf("mark after a conflict = %v, want entry 29", at)
 		}
 		if _, err := b.g.prepare(); err != nil {
@@ -91,7 +90,7 @@ func TestTruncationLowersHighWaterMark(t *testing.T) {
 		if err := b.journal().DeleteRange(1, 29); err != nil {
 			t.Fatal(err)
 		}
-		if at := journal.MarkOf(b.o.Mark); at != (journal.Position{Term: 1, Index: 20}) {
+		if at := highWaterPosition(b.o.Mark); at != (logPosition{Term: 1, Index: 20}) {
 			t.Errorf("mark after installing a snapshot = %v, want entry 20", at)
 		}
 		if _, err := b.g.prepare(); err != nil {
@@ -172,11 +171,11 @@ func TestSlowDiskForcesStepDownUnlessExcused(t *testing.T) {
 		b.disk.begin()
 		written := make(chan error)
 		go func() { written <- b.o.Entries.SetUint64([]byte("test"), 1) }()
-		time.Sleep(SlowDisk / 2)
+		time.Sleep(SlowDiskAge / 2)
 		if b.g.mustStepDown() {
 			t.Error("mustStepDown() = true before SlowDisk has passed")
 		}
-		time.Sleep(SlowDisk)
+		time.Sleep(SlowDiskAge)
 		if !b.g.mustStepDown() {
 			t.Error("mustStepDown() = false after SlowDisk has passed")
 		}

@@ -8,8 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fold"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 // enqueueTimeout limits how long a proposal waits for Raft's main loop.
@@ -19,14 +18,14 @@ const enqueueTimeout = 2 * time.Second
 // proposed nothing, if this node is not the active leader in term, and ErrUnknownOutcome if the entry may or
 // may not commit. The log takes ownership of data even on failure, so the caller must not modify it. If the
 // span in ctx is sampled, followers record child spans.
-func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]fold.Result, error) {
+func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result, error) {
 	if len(data) > MaxEntry {
 		return nil, fmt.Errorf("%w (it has %d bytes)", ErrTooLarge, len(data))
 	}
 	release := func() {}
-	if n := int64(len(data)); n >= largeEntry {
+	if n := int64(len(data)); n >= largeEntryBytes {
 		if err := g.inFlight.Acquire(ctx, n); err != nil {
-			return nil, errmark.With(fmt.Errorf("too many writes are waiting to be committed: %w", err), ErrNotLeader)
+			return nil, errutil.Mark(fmt.Errorf("too many writes are waiting to be committed: %w", err), ErrNotLeader)
 		}
 		release = func() { g.inFlight.Release(n) }
 	}
@@ -44,7 +43,7 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]fold.R
 	if err != nil {
 		return nil, err
 	}
-	done, ok := resp.(fold.Response)
+	done, ok := resp.(applyResponse)
 	if !ok {
 		return nil, fmt.Errorf("%w: this node's replica of the shard has stopped", ErrUnknownOutcome)
 	}

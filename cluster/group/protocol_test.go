@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // After a barrier, which the FSM never sees, a snapshot's index exceeds the applied index, which is therefore

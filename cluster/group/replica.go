@@ -11,18 +11,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fetch"
-	"quorumta/cluster/group/futures"
-	"quorumta/cluster/group/journal"
-	"quorumta/cluster/group/patience"
 	"quorumta/cluster/transport"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 const (
-	// never is the interval that disables Raft's periodic snapshots; this package takes them itself.
-	never = 100 * 365 * 24 * time.Hour
+	// disabledInterval is the interval that disables Raft's periodic snapshots; this package takes them itself.
+	disabledInterval = 100 * 365 * 24 * time.Hour
 	// watchInterval is the interval of a replica's periodic maintenance.
 	watchInterval = 250 * time.Millisecond
 )
@@ -32,11 +28,11 @@ type replica struct {
 	g     *Group
 	raft  *raft.Raft
 	trans *transport.Transport
-	agent *fetch.Agent // transfers snapshots
+	agent *snapshotAgent // transfers snapshots
 
 	// These fields hold the leader's lease and the timeout requests on which its length depends.
 	lease           *transport.Lease
-	timeoutRequests *patience.Leader
+	timeoutRequests *timeoutRequester
 	// steppedDown receives the term in which leadership was offered to another replica because of a stalled disk.
 	steppedDown chan uint64
 	exclusivity atomic.Pointer[exclusivity] // nil unless this replica is the leader
@@ -51,14 +47,14 @@ type replica struct {
 	notify     chan bool     // from Raft: leadership won or lost
 	reopen     chan string   // reasons to reopen the replica
 	activeTerm atomic.Uint64 // the term in which Lead was called, or 0
-	transfers  futures.Transfers
+	transfers  transferTracker
 	change     configChange // the configuration change in progress
 
 	opened  chan struct{}   // closed once raft is set
 	closing context.Context // done once the replica begins to close
 	cancel  context.CancelFunc
 
-	futures futures.Futures
+	futures futureTracker
 	helpers sync.WaitGroup // this replica's goroutines
 }
 
@@ -76,7 +72,7 @@ func raftConfig(o Options) *raft.Config {
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
 	c.NoSnapshotRestoreOnStart = true // prepare has already restored any pending snapshot
-	c.SnapshotInterval = never
+	c.SnapshotInterval = disabledInterval
 	c.SnapshotThreshold = 1 << 62
 	c.Logger = newRaftLogger(o.Log.With("shard", o.Shard))
 	return c
@@ -111,16 +107,16 @@ func (g *Group) open() (*replica, error) {
 	}
 	stream := g.o.Connect(r.connectionLost)
 	snapshots, chunked := g.snapshotStores()
-	r.agent = fetch.NewAgent(fetch.Options{
+	r.agent = newSnapshotAgent(snapshotAgentOptions{
 		Shard: g.o.Shard, Snapshots: snapshots, Chunks: chunked, Fetcher: g.fetcher, Begin: begin,
 		Leads: r.isRaftLeader, Member: r.isMember, Outdated: g.mustRejectSnapshot, Log: g.o.Log,
 		Retain: r.updateTrailingLogs,
 		Unread: func() { r.requestReopen("a snapshot was received and cannot be opened") },
 	}, stream)
-	r.timeoutRequests = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
+	r.timeoutRequests = newTimeoutRequester(r.lease, r.agent.Call, transport.Timeout)
 	var started atomic.Pointer[raft.Raft] // requests may arrive before NewRaft returns
 	r.trans = r.newTransport(stream, &started, config.Logger)
-	log := &journal.LogStore{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
+	log := &guardedLogStore{shardLog: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
 		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache, Stored: r.trans.RecordStored,
 		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
 	r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.trans)
@@ -145,7 +141,7 @@ func (r *replica) newTransport(stream *wire.Layer, started *atomic.Pointer[raft.
 		Stream:    stream,
 		Framed:    g.o.Framed,
 		Lease:     r.lease,
-		Term:      func() uint64 { return termOf(started.Load()) },
+		Term:      func() uint64 { return raftTerm(started.Load()) },
 		Silent:    g.mustStepDown,
 		Passive:   g.avoidsLeadership,
 		Ahead:     g.witnessIsAhead,
@@ -159,14 +155,14 @@ func (r *replica) newTransport(stream *wire.Layer, started *atomic.Pointer[raft.
 		Synced:    g.o.Entries.Synced,
 		Settle:    g.o.Entries.AwaitAllSynced,
 		Entry:     g.o.Entries.GetLog,
-		Committed: func() uint64 { return commitOf(started.Load()) },
-		Guard:     guard{r, started, storedTerm},
+		Committed: func() uint64 { return raftCommitIndex(started.Load()) },
+		Guard:     historyGuard{r, started, storedTerm},
 		Zones:     stream,
 		Send:      g.snapshotSender(r.agent),
 		Traced:    g.startAppendSpans,
 		Log:       log,
 		NewVoter: func(id raft.ServerID, term, index uint64) bool {
-			return r.mayBeNewVoter(started.Load(), id, journal.Position{Term: term, Index: index})
+			return r.mayBeNewVoter(started.Load(), id, logPosition{Term: term, Index: index})
 		},
 	})
 }
@@ -187,8 +183,8 @@ func onceSuccessful(f func() error) func() error {
 	}
 }
 
-// termOf returns Raft's current term, or 0 if r is nil.
-func termOf(r *raft.Raft) uint64 {
+// raftTerm returns Raft's current term, or 0 if r is nil.
+func raftTerm(r *raft.Raft) uint64 {
 	if r == nil {
 		return 0
 	}
@@ -198,8 +194,8 @@ func termOf(r *raft.Raft) uint64 {
 // isLeader reports whether r is non-nil and the leader.
 func isLeader(r *raft.Raft) bool { return r != nil && r.State() == raft.Leader }
 
-// commitOf returns Raft's commit index, or 0 if r is nil.
-func commitOf(r *raft.Raft) uint64 {
+// raftCommitIndex returns Raft's commit index, or 0 if r is nil.
+func raftCommitIndex(r *raft.Raft) uint64 {
 	if r == nil {
 		return 0
 	}
@@ -253,7 +249,7 @@ func (r *replica) run(ctx context.Context) error {
 			return err
 		case <-r.g.halted:
 			return r.g.halt
-		case <-time.After(ctxtime.UntilTick(watchInterval)):
+		case <-time.After(timeutil.UntilAlignedTick(watchInterval)):
 			r.runPeriodicChecks()
 			if now := r.g.o.Entries.Size(); now-size >= r.g.o.SnapshotBytes {
 				size = now

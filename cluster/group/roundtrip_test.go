@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // setLatency delays all traffic between the replicas by oneWay.

@@ -3,8 +3,7 @@ package group
 import (
 	"fmt"
 
-	"quorumta/cluster/group/fetch"
-	"quorumta/cluster/store/transfer"
+	"quorumta/cluster/store/snapshot"
 )
 
 // pausedForSpace reports whether the replica accepts no entries because its disk is nearly full.
@@ -28,14 +27,14 @@ func (g *Group) lacksSpaceFor(size int64) bool {
 
 // guardedChunks downloads only the snapshots that the disk has space for.
 type guardedChunks struct {
-	fetch.Chunks
+	chunkStore
 	lacksSpaceFor func(size int64) bool
 }
 
-// Resume implements fetch.Chunks.
-func (c guardedChunks) Resume(manifest []byte) (id [16]byte, d fetch.Download, err error) {
-	if m, err := transfer.Decode(manifest); err == nil && c.lacksSpaceFor(m.Size()) {
+// Resume implements chunkStore.
+func (c guardedChunks) Resume(manifest []byte) (id [16]byte, d chunkDownload, err error) {
+	if m, err := snapshot.DecodeManifest(manifest); err == nil && c.lacksSpaceFor(m.Size()) {
 		return id, nil, fmt.Errorf("the disk is too full for a snapshot of %d bytes; free some space on this replica's node", m.Size())
 	}
-	return c.Chunks.Resume(manifest)
+	return c.chunkStore.Resume(manifest)
 }

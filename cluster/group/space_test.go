@@ -11,8 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/journal"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // A replica with a full disk keeps the entries that a new leader wants to replace, and replaces them when it
@@ -64,7 +63,7 @@ func TestFullDiskDoesNotInterruptReplacement(t *testing.T) {
 		b.fill(1, 59)
 		j, full := b.journal(), true
 		j.Rests = func() bool { return full }
-		if err := j.DeleteRange(50, 59); !errors.Is(err, journal.ErrLowDiskSpace) {
+		if err := j.DeleteRange(50, 59); !errors.Is(err, errLowDiskSpace) {
 			t.Errorf("DeleteRange() on a full disk = %v, want ErrRests", err)
 		}
 		if last, _ := j.LastIndex(); last != 59 {
@@ -78,7 +77,7 @@ func TestFullDiskDoesNotInterruptReplacement(t *testing.T) {
 		if err := j.StoreLog(&raft.Log{Index: 50, Term: 2}); err != nil {
 			t.Errorf("StoreLog() of a replacement = %v, want nil", err)
 		}
-		if err := j.StoreLog(&raft.Log{Index: 51, Term: 2}); !errors.Is(err, journal.ErrLowDiskSpace) {
+		if err := j.StoreLog(&raft.Log{Index: 51, Term: 2}); !errors.Is(err, errLowDiskSpace) {
 			t.Errorf("StoreLog() of the next entry = %v, want ErrRests", err)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // fullStore fails its writes while full is set.

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"quorumta/cluster/group/poison"
 )
 
 // Status is the state of a group as this node knows it.
@@ -50,7 +48,7 @@ func (g *Group) Status() Status {
 		if g.stopped != nil {
 			s.Stopped = g.stopped.Error()
 		}
-		if poison := (*poison.Error)(nil); errors.As(g.stopped, &poison) {
+		if poison := (*EntryPanicError)(nil); errors.As(g.stopped, &poison) {
 			s.Poison = poison.Index
 		}
 		return s

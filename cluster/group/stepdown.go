@@ -7,10 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/journal"
-	"quorumta/cluster/group/patience"
 	"quorumta/cluster/wire"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -18,9 +16,9 @@ const (
 	// successor.
 	diskInterval = 50 * time.Millisecond
 	// maxHealthyDiskAge is the longest pending write with which a replica still takes over from a leader whose
-	// disk has stalled. It is below SlowDisk because shared storage that stalls all replicas stalls the
+	// disk has stalled. It is below SlowDiskAge because shared storage that stalls all replicas stalls the
 	// leader's write a moment earlier.
-	maxHealthyDiskAge = SlowDisk / 2
+	maxHealthyDiskAge = SlowDiskAge / 2
 )
 
 // registerHandler serves the requests that other replicas send outside Raft.
@@ -32,8 +30,8 @@ func (r *replica) registerHandler(layer *wire.Layer) {
 		if len(request) > 0 && request[0] == queryHistory {
 			return r.handleComparison(raft.ServerID(from), request)
 		}
-		if patience.IsRequest(request) {
-			return nil, r.g.promise.Handle(ctx, follower{r}, request)
+		if isTimeoutRequest(request) {
+			return nil, r.g.promise.Handle(ctx, timeoutFollower{r}, request)
 		}
 		return r.agent.Handle(from, request)
 	})
@@ -43,16 +41,16 @@ func (r *replica) registerHandler(layer *wire.Layer) {
 // (PROTOCOL 30).
 func (r *replica) watchDisk(ctx context.Context) {
 	var steppedDownTerm uint64
-	for ctxtime.Sleep(ctx, ctxtime.UntilTick(r.diskCheckInterval())) {
+	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(r.diskCheckInterval())) {
 		if term := r.raft.CurrentTerm(); term != steppedDownTerm && r.isRaftLeader(term) && r.g.mustStepDown() && r.stepDown(ctx, term) {
 			steppedDownTerm = term
 		}
 	}
 }
 
-// diskCheckInterval returns diskInterval, or watchInterval if no pending work can reach SlowDisk within that time.
+// diskCheckInterval returns diskInterval, or watchInterval if no pending work can reach SlowDiskAge within that time.
 func (r *replica) diskCheckInterval() time.Duration {
-	if max(r.g.DiskAge(), r.g.fsm.Age())+watchInterval < SlowDisk {
+	if max(r.g.DiskAge(), r.g.fsm.Age())+watchInterval < SlowDiskAge {
 		return watchInterval
 	}
 	return diskInterval
@@ -79,8 +77,8 @@ func (r *replica) stepDown(ctx context.Context, term uint64) bool {
 }
 
 // lastPosition returns the end of this replica's log or snapshot, whichever is later.
-func (r *replica) lastPosition() journal.Position {
+func (r *replica) lastPosition() logPosition {
 	last, term := r.g.o.Entries.Tail()
 	label, labelTerm := r.g.o.Snapshots.Label()
-	return journal.Position{Term: term, Index: last}.Later(journal.Position{Term: labelTerm, Index: label})
+	return logPosition{Term: term, Index: last}.Later(logPosition{Term: labelTerm, Index: label})
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // stallInjector blocks disk writes between begin and end.
@@ -98,7 +98,7 @@ func TestLeaderWithHungDiskOffersLeadership(t *testing.T) {
 		start := time.Now()
 		first.write("lost")
 		next := leader(t, except(all, first))
-		if elapsed := time.Since(start); elapsed > SlowDisk+200*time.Millisecond {
+		if elapsed := time.Since(start); elapsed > SlowDiskAge+200*time.Millisecond {
 			t.Errorf("failover took %v, want at most SlowDisk + 200ms", elapsed)
 		}
 		if _, ok := first.g.Term(); ok {
@@ -134,7 +134,7 @@ func TestSlowApplyCountsAsSlowDiskOnlyIfReadingOrStuck(t *testing.T) {
 				}
 				first.write(c.entry)
 				time.Sleep(c.after)
-				if age := first.g.DiskAge(); age > SlowDisk != c.slow || first.g.fsm.Age() == 0 {
+				if age := first.g.DiskAge(); age > SlowDiskAge != c.slow || first.g.fsm.Age() == 0 {
 					t.Errorf("DiskAge() = %v and Age() = %v, want slow = %t and a nonzero Age", age, first.g.fsm.Age(), c.slow)
 				}
 			})
@@ -154,7 +154,7 @@ func TestLeaderKeepsLeaseWhenAllDisksHang(t *testing.T) {
 			go func() { _ = b.o.Mark.Lower(b.o.Mark.Value()) }()
 			go func() { _ = b.o.Entries.SetUint64([]byte("test"), 1) }()
 		}
-		time.Sleep(SlowDisk + 300*time.Millisecond)
+		time.Sleep(SlowDiskAge + 300*time.Millisecond)
 		r, err := first.g.replica()
 		if err != nil {
 			t.Fatal(err)
@@ -222,7 +222,7 @@ func TestDrainingReplicaIsLastChoiceAsSuccessor(t *testing.T) {
 			first.write("lost")
 			start := time.Now()
 			next := leader(t, others)
-			if elapsed := time.Since(start); elapsed > SlowDisk+200*time.Millisecond {
+			if elapsed := time.Since(start); elapsed > SlowDiskAge+200*time.Millisecond {
 				t.Errorf("with %d draining, failover took %v, want at most SlowDisk + 200ms", draining, elapsed)
 			}
 			if next.passive && draining == 1 {

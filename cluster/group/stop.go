@@ -29,7 +29,7 @@ func (g *Group) waitForResume(ctx context.Context, reason error) {
 }
 
 // Err returns why the replica has stopped, or nil while it runs. After store.ErrDamaged the replica must be
-// rebuilt from the others. After a *poison.Error the entry must be skipped.
+// rebuilt from the others. After a *EntryPanicError the entry must be skipped.
 func (g *Group) Err() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -10,20 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/cluster/group/fold"
-	"quorumta/cluster/group/poison"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // skippingMachine stores the data of a skipped entry under the key "held".
 type skippingMachine struct{ testMachine }
 
-func (*skippingMachine) Skipped(view fold.View, batch fold.Batch, e fold.Entry) []fold.Result {
+func (*skippingMachine) Skipped(view View, batch Batch, e Entry) []Result {
 	if string(e.Data) == "panic twice" {
 		panic("again")
 	}
 	batch.Set([]byte("held"), e.Data)
-	return []fold.Result{77}
+	return []Result{77}
 }
 
 // runWithSkipper starts the replicas with machines that can skip the entry at the index in skip.
@@ -32,7 +30,7 @@ func runWithSkipper(t *testing.T, all []*testReplica, skip *atomic.Uint64) {
 	for _, b := range all {
 		b.o.Machine = &skippingMachine{}
 		b.o.Skip = func(index uint64) bool { return index == skip.Load() }
-		b.o.Poison = poison.Saver(b.fs, "d/poison")
+		b.o.Poison = Saver(b.fs, "d/poison")
 		var err error
 		if b.g, err = New(b.o); err != nil {
 			t.Fatal(err)

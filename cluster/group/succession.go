@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"quorumta/cluster/group/journal"
 )
 
 // A leader whose disk stalls hands over leadership (PROTOCOL 30). If it only stopped sending heartbeats,
@@ -105,8 +103,8 @@ func (r *replica) pollSuccessors(ctx context.Context, term uint64, voters []raft
 // compareCandidates orders replicas by their claim to win an election: the longest log first, and among equal
 // logs the draining voters last.
 func compareCandidates(a, b successor) int {
-	at := journal.Position{Term: a.Term, Index: a.Index}
-	bt := journal.Position{Term: b.Term, Index: b.Index}
+	at := logPosition{Term: a.Term, Index: a.Index}
+	bt := logPosition{Term: b.Term, Index: b.Index}
 	return cmp.Or(bt.Compare(at), cmp.Compare(boolToInt(a.Draining), boolToInt(b.Draining)), cmp.Compare(b.id, a.id))
 }
 

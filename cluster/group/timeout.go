@@ -8,9 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/patience"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
+	"quorumta/internal/timeutil"
 )
 
 // unscaled is the argument to setTimeouts that selects the full heartbeat timeout.
@@ -43,9 +42,9 @@ func (r *replica) heartbeatTimeout() time.Duration {
 // negotiateTimeoutLoop adapts the followers' heartbeat timeout to the round-trip time while this replica is
 // the leader (PROTOCOL 50).
 func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
-	pace := patience.Estimator{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
+	pace := timeoutEstimator{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
 	var ledTerm uint64
-	for ctxtime.Sleep(ctx, ctxtime.UntilTick(watchInterval)) {
+	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(watchInterval)) {
 		term := r.activeTerm.Load()
 		// A follower that restarts knows only its latest timeout, so that must cover every valid lease.
 		if term == 0 || !r.isRaftLeader(term) || !r.isExclusive(term) || !r.g.o.Patient() {
@@ -90,20 +89,20 @@ func (r *replica) quorumLatency() (d time.Duration, known bool) {
 	return all[needed-1], true
 }
 
-// follower adapts a replica to patience.Voter.
-type follower struct{ *replica }
+// timeoutFollower adapts a replica to timeoutVoter.
+type timeoutFollower struct{ *replica }
 
-var _ patience.Voter = follower{}
+var _ timeoutVoter = timeoutFollower{}
 
-// Term implements patience.Voter.
-func (f follower) Term() (uint64, error) {
+// Term implements timeoutVoter.
+func (f timeoutFollower) Term() (uint64, error) {
 	// A closing replica must not promise anything for its successor, which has already started with other
 	// timeouts.
 	if now, err := f.g.replica(); err != nil || now != f.replica {
-		return 0, errmark.With(errors.New("this node's replica of the shard is shutting down"), ErrNotLeader)
+		return 0, errutil.Mark(errors.New("this node's replica of the shard is shutting down"), ErrNotLeader)
 	}
 	return f.raft.CurrentTerm(), nil
 }
 
-// Wait implements patience.Voter.
-func (f follower) Wait() { f.setTimeouts(unscaled) }
+// Wait implements timeoutVoter.
+func (f timeoutFollower) Wait() { f.setTimeouts(unscaled) }

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/sim"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/test/sim"
 )
 
 // setLatencyWithJitter delays all traffic by way, plus a random amount up to jitter.

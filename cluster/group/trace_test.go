@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 )
 
 // Appends get spans only for recent entries whose proposer is sampled.

@@ -10,14 +10,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fetch"
-	"quorumta/cluster/group/journal"
 	"quorumta/cluster/transport"
 )
 
 const (
-	// witnessTail is how many bytes of log a witness retains even if every other replica has them.
-	witnessTail = 4 << 20
+	// witnessTailBytes is how many bytes of log a witness retains even if every other replica has them.
+	witnessTailBytes = 4 << 20
 	// witnessPause is the pause between a witness's attempts to transfer leadership.
 	witnessPause = 50 * time.Millisecond
 	// witnessLeadWarnAfter is how long a witness may remain the leader before a warning is logged.
@@ -41,7 +39,7 @@ func (g *Group) avoidsLeadership() bool { return g.neverLeads() || g.o.Passive()
 
 // snapshotStores returns the replica's snapshot store and its chunked transfer implementation. A witness
 // stores only snapshot metadata.
-func (g *Group) snapshotStores() (fetch.Snapshots, fetch.Chunks) {
+func (g *Group) snapshotStores() (snapshotStore, chunkStore) {
 	if g.isWitness() {
 		return metadataSnapshots{Store: g.o.Snapshots}, noChunks{}
 	}
@@ -109,12 +107,12 @@ func (r *replica) upToDateVoters(term uint64) []raft.ServerID {
 // demands a snapshot if that entry is missing. A witness has no snapshot to send, and its log may start
 // directly after one that it received, so it supplies that term itself.
 type witnessLog struct {
-	*journal.LogStore
+	*guardedLogStore
 	g *Group
 }
 
 // logStore returns the log store to give to Raft.
-func (g *Group) logStore(j *journal.LogStore) raft.LogStore {
+func (g *Group) logStore(j *guardedLogStore) raft.LogStore {
 	if g.isWitness() {
 		return witnessLog{j, g}
 	}
@@ -123,7 +121,7 @@ func (g *Group) logStore(j *journal.LogStore) raft.LogStore {
 
 // GetLog implements raft.LogStore.
 func (l witnessLog) GetLog(index uint64, entry *raft.Log) error {
-	err := l.LogStore.GetLog(index, entry)
+	err := l.guardedLogStore.GetLog(index, entry)
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
@@ -136,25 +134,25 @@ func (l witnessLog) GetLog(index uint64, entry *raft.Log) error {
 
 // entryBeforeLog returns the position of the entry before the log's first, if it is known. Raft never sends that
 // entry, because it first looks for the one before it. Entry 1 has no predecessor, and is therefore excluded.
-func (g *Group) entryBeforeLog() (before journal.Position, ok bool) {
+func (g *Group) entryBeforeLog() (before logPosition, ok bool) {
 	first, _ := g.o.Entries.FirstIndex()
 	label, term := g.o.Snapshots.Label()
 	switch {
 	case first <= 2:
 		return before, false
 	case first == label+1:
-		return journal.Position{Term: term, Index: label}, true
+		return logPosition{Term: term, Index: label}, true
 	}
 	term, ok = g.history.TermBefore(first)
-	return journal.Position{Term: term, Index: first - 1}, ok
+	return logPosition{Term: term, Index: first - 1}, ok
 }
 
 // witnessFirstNeeded returns the first entry that a witness must retain: the lowest applied index of the other
-// replicas, limited by TrailingBytes, or by witnessTail if disk space is low. A replica that has not reported
+// replicas, limited by TrailingBytes, or by witnessTailBytes if disk space is low. A replica that has not reported
 // since startup is assumed to have nothing.
 func (g *Group) witnessFirstNeeded(replicas []raft.Server) uint64 {
 	last, _ := g.o.Entries.Tail()
-	from := last + 1 - min(g.o.Entries.EntriesWithin(witnessTail), last)
+	from := last + 1 - min(g.o.Entries.EntriesWithin(witnessTailBytes), last)
 	for _, s := range replicas {
 		if s.ID != g.o.Self {
 			applied, _ := g.o.Applied(s.ID)
@@ -163,7 +161,7 @@ func (g *Group) witnessFirstNeeded(replicas []raft.Server) uint64 {
 	}
 	bound := g.o.TrailingBytes
 	if g.o.Low != nil && g.o.Low() {
-		bound = min(bound, witnessTail)
+		bound = min(bound, witnessTailBytes)
 	}
 	return max(from, last+1-min(g.o.Entries.EntriesWithin(bound), last))
 }
@@ -253,7 +251,7 @@ func (g *Group) witnessRetention(started *atomic.Pointer[raft.Raft]) func() uint
 }
 
 // snapshotSender returns the hook that the transport calls before it sends a snapshot.
-func (g *Group) snapshotSender(a *fetch.Agent) func(raft.ServerID, *raft.InstallSnapshotRequest, io.Reader) (io.Reader, error) {
+func (g *Group) snapshotSender(a *snapshotAgent) func(raft.ServerID, *raft.InstallSnapshotRequest, io.Reader) (io.Reader, error) {
 	if g.isWitness() {
 		return refuseSnapshotSend
 	}

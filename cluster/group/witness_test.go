@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // withWitness runs f with a shard of two full replicas and a witness.

@@ -10,10 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/group/fetch"
 	"quorumta/cluster/store/snapshot"
-	"quorumta/cluster/store/stream"
-	"quorumta/cluster/store/transfer"
 )
 
 // errWitnessHasNoState is returned when a snapshot is requested from a witness. It must come from another
@@ -37,8 +34,8 @@ func refuseSnapshotSend(raft.ServerID, *raft.InstallSnapshotRequest, io.Reader) 
 type metadataSnapshots struct{ *snapshot.Store }
 
 var (
-	_ fetch.Snapshots = metadataSnapshots{}
-	_ fetch.Chunks    = noChunks{}
+	_ snapshotStore = metadataSnapshots{}
+	_ chunkStore    = noChunks{}
 )
 
 // Create implements raft.SnapshotStore.
@@ -64,7 +61,7 @@ func (s *metadataSink) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	s.head = append(s.head, b...)
-	h, err := stream.NewReader(bytes.NewReader(s.head)).Header()
+	h, err := snapshot.NewReader(bytes.NewReader(s.head)).Header()
 	switch {
 	case err == nil:
 		s.head = nil
@@ -85,15 +82,15 @@ func (s *metadataSink) Close() error {
 }
 
 // writeMetadataOnly writes a snapshot stream that has a header but no data.
-func writeMetadataOnly(to io.Writer, h stream.Header) error {
-	_, err := stream.NewWriter(to, h).Close()
+func writeMetadataOnly(to io.Writer, h snapshot.Header) error {
+	_, err := snapshot.NewWriter(to, h).Close()
 	return err
 }
 
-// noChunks implements fetch.Chunks for a witness, which neither serves nor downloads snapshot data.
+// noChunks implements chunkStore for a witness, which neither serves nor downloads snapshot data.
 type noChunks struct{}
 
-// Pin implements fetch.Chunks.
+// Pin implements chunkStore.
 func (noChunks) Pin(ctx context.Context, _ uint64) ([]byte, int64, error) {
 	select {
 	case <-time.After(pinFailureDelay):
@@ -102,21 +99,21 @@ func (noChunks) Pin(ctx context.Context, _ uint64) ([]byte, int64, error) {
 	return nil, 0, errWitnessHasNoState
 }
 
-// Chunk implements fetch.Chunks.
+// Chunk implements chunkStore.
 func (noChunks) Chunk([16]byte, int) ([]byte, error) { return nil, errWitnessHasNoState }
 
-// Resume implements fetch.Chunks.
-func (noChunks) Resume(manifest []byte) (id [16]byte, d fetch.Download, err error) {
-	m, err := transfer.Decode(manifest)
+// Resume implements chunkStore.
+func (noChunks) Resume(manifest []byte) (id [16]byte, d chunkDownload, err error) {
+	m, err := snapshot.DecodeManifest(manifest)
 	if err != nil {
 		return id, nil, err
 	}
 	return m.ID, completedDownload{}, nil
 }
 
-// Take implements fetch.Chunks.
+// Take implements chunkStore.
 func (noChunks) Take(sink raft.SnapshotSink, manifest []byte) error {
-	m, err := transfer.Decode(manifest)
+	m, err := snapshot.DecodeManifest(manifest)
 	if err != nil {
 		return err
 	}
@@ -126,14 +123,14 @@ func (noChunks) Take(sink raft.SnapshotSink, manifest []byte) error {
 // completedDownload is a download with no chunks left to fetch.
 type completedDownload struct{}
 
-// Next implements fetch.Download.
+// Next implements chunkDownload.
 func (completedDownload) Next() (int, bool) { return 0, false }
 
-// Add implements fetch.Download.
+// Add implements chunkDownload.
 func (completedDownload) Add([]byte) error { return nil }
 
-// Finish implements fetch.Download.
+// Finish implements chunkDownload.
 func (completedDownload) Finish() error { return nil }
 
-// Close implements fetch.Download.
+// Close implements chunkDownload.
 func (completedDownload) Close() error { return nil }

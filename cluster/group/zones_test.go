@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // A proposal may return before Raft counts it as applied. AwaitReplication must wait for that entry too.

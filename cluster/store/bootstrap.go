@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/store/rows"
-	"quorumta/cluster/store/stream"
+	"quorumta/cluster/store/snapshot"
+	"quorumta/cluster/store/statedb"
 )
 
 // ErrNotEmpty means that the shard already has a log or a snapshot. A backup can be restored only into a new
@@ -62,7 +62,7 @@ func (s *Store) bootstrapFromStream(shard uint16, f BootstrapOptions, r io.Reade
 	if last, _ := log.Tail(); last != 0 || label != 0 {
 		return ErrNotEmpty
 	}
-	in := stream.NewReader(r)
+	in := snapshot.NewReader(r)
 	h, err := in.Header()
 	switch {
 	case err != nil:
@@ -72,7 +72,7 @@ func (s *Store) bootstrapFromStream(shard uint16, f BootstrapOptions, r io.Reade
 	}
 	index := max(h.Applied, 1)
 	term := max(h.Term, 1)
-	now := rows.Head{Cluster: f.Cluster, Lineage: f.Lineage, Applied: index, Term: term, Chain: h.Chain}
+	now := statedb.Head{Cluster: f.Cluster, Lineage: f.Lineage, Applied: index, Term: term, Chain: h.Chain}
 	if err := state.replace(in, now); err != nil {
 		return err
 	}

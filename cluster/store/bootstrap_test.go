@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"quorumta/cluster/store/backup"
-	"quorumta/cluster/store/stream"
-	"quorumta/internal/test/testenv"
+	"quorumta/cluster/store/snapshot"
+	"quorumta/internal/testenv"
 )
 
 // founding returns the bootstrap parameters of another cluster.
@@ -154,7 +154,7 @@ func TestBootstrapRejectsDamagedStream(t *testing.T) {
 		} else {
 			b[at] ^= 1 << rng.IntN(8)
 		}
-		if err := s.Bootstrap(1, founding(1), bytes.NewReader(b)); !errors.Is(err, stream.ErrBad) && !errors.Is(err, ErrForeign) {
+		if err := s.Bootstrap(1, founding(1), bytes.NewReader(b)); !errors.Is(err, snapshot.ErrInvalidStream) && !errors.Is(err, ErrForeign) {
 			t.Fatalf("damage %d: Found = %v, want ErrBad or ErrForeign", i, err)
 		}
 	}

@@ -19,9 +19,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/store/mark"
+	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/snapshot"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // Power fails at many points of a history. No synced data is lost, the log has no gaps, and the state matches
@@ -106,7 +106,7 @@ func checkCrashed(t *testing.T, fs vfs.FS, first, last, flushed uint64) {
 	}
 }
 
-func markOf(t testing.TB, s *Store) *mark.Mark {
+func markOf(t testing.TB, s *Store) *raftlog.HighWaterMark {
 	t.Helper()
 	m, err := s.Mark(1)
 	if err != nil {

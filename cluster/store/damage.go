@@ -10,7 +10,7 @@ import (
 
 	"quorumta/cluster/store/filesystem"
 	"quorumta/cluster/store/raftlog"
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 // ErrDamaged means that this node's data for the shard is corrupt or has lost something that was synced. The
@@ -70,8 +70,8 @@ func (s *Store) failBackground(op string, err error) {
 		s.o.Log.Error("a compaction read a file that is already known to be damaged", "err", err)
 		return
 	}
-	if info := pebble.ExtractDataCorruptionInfo(err); info != nil && len(info.Bounds.Start) >= rows.PrefixLen && len(info.Bounds.End.Key) >= rows.PrefixLen {
-		if shard := rows.ShardOf(info.Bounds.Start); rows.ShardOf(info.Bounds.End.Key) == shard {
+	if info := pebble.ExtractDataCorruptionInfo(err); info != nil && len(info.Bounds.Start) >= statedb.PrefixLen && len(info.Bounds.End.Key) >= statedb.PrefixLen {
+		if shard := statedb.ShardOf(info.Bounds.Start); statedb.ShardOf(info.Bounds.End.Key) == shard {
 			if text, ok := s.droppedDamage.Load(shard); ok && strings.Contains(text.(string), info.Path) {
 				s.o.Log.Info("a damaged file was removed together with its shard", "shard", shard, "err", err)
 				return
@@ -111,7 +111,7 @@ func (s *Store) findDamagedShards() error {
 
 // isCorruption reports whether err indicates corrupt data rather than an I/O failure.
 func isCorruption(err error) bool {
-	return pebble.IsCorruptionError(err) || errors.Is(err, raftlog.ErrDamaged) || errors.Is(err, filesystem.ErrDamaged) || errors.Is(err, rows.ErrDamaged)
+	return pebble.IsCorruptionError(err) || errors.Is(err, raftlog.ErrDamaged) || errors.Is(err, filesystem.ErrDamaged) || errors.Is(err, statedb.ErrDamaged)
 }
 
 // verifyShard reads a shard's entire log and state and returns an error that names any damaged file. It
@@ -120,7 +120,7 @@ func (s *Store) verifyShard(shard uint16) error {
 	for _, part := range []struct {
 		op   string
 		db   *pebble.DB
-		find func(row []byte) (rows.Ref, bool)
+		find func(row []byte) (statedb.Ref, bool)
 	}{{"log", s.log, raftlog.RefOf}, {"state", s.state, s.rows.Ref}} {
 		err := s.rows.Files.ReadThrough(part.db, shard, part.find)
 		if err == nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"quorumta/cluster/store/filesystem"
-	"quorumta/cluster/store/mark"
-	"quorumta/internal/system/compaction"
+	"quorumta/cluster/store/raftlog"
+	"quorumta/internal/compaction"
 )
 
 // Slots in the mark file "marks/files". They record the number and synced length of each MANIFEST, and the
@@ -27,7 +27,7 @@ const (
 // package filesystem).
 func (s *Store) openPebbles() (err error) {
 	path := s.path("marks", "files")
-	s.fileWatermarks, err = mark.Open(mark.Options{FS: s.o.FS, Path: path, Log: s.o.Log, Fail: s.fail})
+	s.fileWatermarks, err = raftlog.OpenMarkFile(raftlog.MarkFileOptions{FS: s.o.FS, Path: path, Log: s.o.Log, Fail: s.fail})
 	if err != nil {
 		return err
 	}

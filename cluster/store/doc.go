@@ -22,7 +22,7 @@
 // marks in separate files record how far they went: the newest entry and the number of term and vote writes
 // for a log, and the length for a MANIFEST.
 //
-// A mark trails the sync that it records by at most 100 ms (mark.Lag) plus its own sync. Loss goes undetected
+// A mark trails the sync that it records by at most 100 ms (raftlog.markWriteDelay) plus its own sync. Loss goes undetected
 // only for data synced in the last 100 ms before a crash, and only if the end of the newest WAL or MANIFEST is
 // also damaged. After a clean Close there is no such window. A mark whose newer slot is damaged falls back to
 // the older one.

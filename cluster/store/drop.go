@@ -8,8 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"quorumta/cluster/store/rows"
 	"quorumta/cluster/store/snapshot"
+	"quorumta/cluster/store/statedb"
 )
 
 // Drop durably deletes a shard's log, votes, state, snapshots and mark. It works while other shards are
@@ -41,7 +41,7 @@ func (s *Store) Drop(shard uint16) error {
 	if err := s.deleteShardKeys("log", s.log, shard, pebble.Sync); err != nil {
 		return err
 	}
-	if err := snapshot.Remove(s.o.FS, s.snapshotDir(shard)); err != nil {
+	if err := snapshot.RemoveDir(s.o.FS, s.snapshotDir(shard)); err != nil {
 		return s.fail(fmt.Errorf("cannot drop shard %d from this node: %w", shard, err))
 	}
 	if err := s.deleteShardKeys("state", s.state, shard, pebble.NoSync); err != nil {
@@ -70,7 +70,7 @@ func (s *Store) Drop(shard uint16) error {
 
 // deleteShardKeys deletes all of a shard's keys from one database.
 func (s *Store) deleteShardKeys(op string, db *pebble.DB, shard uint16, o *pebble.WriteOptions) error {
-	from, to := rows.Span(shard)
+	from, to := statedb.Span(shard)
 	batch := db.NewBatch()
 	if err := batch.DeleteRange(from, to, nil); err != nil {
 		return errors.Join(err, batch.Close())
@@ -81,7 +81,7 @@ func (s *Store) deleteShardKeys(op string, db *pebble.DB, shard uint16, o *pebbl
 // excise immediately removes a shard's deleted keys from the database's files, which frees the space and keeps
 // compactions from reading damaged data. If it fails or is skipped, later compactions do the same.
 func (s *Store) excise(op string, db *pebble.DB, shard uint16) {
-	from, to := rows.Span(shard)
+	from, to := statedb.Span(shard)
 	err := db.Excise(context.Background(), pebble.KeyRange{Start: from, End: to})
 	if err != nil {
 		s.o.Log.Warn("failed to remove the files of a dropped shard; later compactions will free the space", "store", op, "shard", shard, "err", err)

@@ -10,17 +10,16 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/store/mark"
 	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/snapshot"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // replica holds all parts of one shard.
 type replica struct {
 	log   *raftlog.Log
 	state *State
-	mark  *mark.Mark
+	mark  *raftlog.HighWaterMark
 	snaps *snapshot.Store
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"quorumta/cluster/store/filesystem"
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 // ContentPrefix is the first byte of the state keys that hold message content. The values
@@ -217,14 +217,14 @@ func isRemnant(t pebble.SSTableInfo) bool {
 
 // contentKeys returns the range of a shard's content in the state's Pebble.
 func contentKeys(shard uint16) pebble.KeyRange {
-	from, to := rows.Bounds(shard, rows.Shared, []byte{ContentPrefix}, []byte{ContentPrefix + 1})
+	from, to := statedb.Bounds(shard, statedb.Shared, []byte{ContentPrefix}, []byte{ContentPrefix + 1})
 	return pebble.KeyRange{Start: from, End: to}
 }
 
 // splitAtContent is a pebble.SpanPolicyFunc that gives content its own tables and blob
 // files, so that erasing it does not rewrite the history.
 func splitAtContent(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
-	shard := rows.ShardOf(start)
+	shard := statedb.ShardOf(start)
 	switch own := contentKeys(shard); {
 	case bytes.Compare(start, own.Start) < 0:
 		end = own.Start

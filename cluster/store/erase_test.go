@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store/raftlog"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // markerLength is the length of the random prefix by which a value is found in files.

@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 // brokenReader fails every point lookup.
@@ -38,7 +38,7 @@ func TestFailedReadsWaitForFatal(t *testing.T) {
 					err, _ := recover().(error)
 					panics <- err
 				}()
-				mustGet(s, brokenReader{}, rows.Name(1, rows.Shared, []byte("key")))
+				mustGet(s, brokenReader{}, statedb.Name(1, statedb.Shared, []byte("key")))
 			}()
 		}
 		synctest.Wait()

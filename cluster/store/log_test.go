@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store/raftlog"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // check compares a log with what it should hold.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 // overwritten lists the key ranges of the state whose earlier values must be erased. An overwritten value leaves
@@ -22,7 +22,7 @@ type overwritten struct {
 func (s *Store) EraseOverwritten(shard uint16, prefix []byte) {
 	end := slices.Clone(prefix)
 	end[len(end)-1]++
-	from, to := rows.Bounds(shard, rows.Shared, prefix, end)
+	from, to := statedb.Bounds(shard, statedb.Shared, prefix, end)
 	o := &s.erasure.overwritten
 	o.mu.Lock()
 	defer o.mu.Unlock()

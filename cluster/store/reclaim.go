@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster/store/raftlog"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -69,7 +69,7 @@ func (s *Store) Reclaim(ctx context.Context, o ReclaimOptions) {
 		store: s, o: o, pause: lowInterval,
 		erased: now, collected: growth{at: now}, burst: growth{at: now},
 	}
-	for ctxtime.Sleep(ctx, ctxtime.UntilTick(reclaimTick)) {
+	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(reclaimTick)) {
 		err := r.runDuePass(ctx)
 		if err != nil && ctx.Err() == nil && s.Err() == nil && !errors.Is(err, raftlog.ErrDropped) {
 			s.o.Log.Warn("failed to reclaim disk space; the next pass will retry", "err", err)

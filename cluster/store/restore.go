@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"quorumta/cluster/store/raftlog"
-	"quorumta/cluster/store/rows"
-	"quorumta/cluster/store/stream"
+	"quorumta/cluster/store/snapshot"
+	"quorumta/cluster/store/statedb"
 )
 
 // restoreBatch is the approximate number of bytes committed at once.
@@ -19,21 +19,21 @@ const restoreBatch = 1 << 20
 // last, together with the new applied index (PROTOCOL 3). A stream of the same lineage that is not ahead of
 // the state is only verified, since the state already includes it.
 //
-// It fails with stream.ErrBad for a damaged stream and with ErrForeign for one of another shard. After an
+// It fails with snapshot.ErrInvalidStream for a damaged stream and with ErrForeign for one of another shard. After an
 // error past the header, the flag may remain set, and only another Restore clears it. No Update may be open.
 func (st *State) Restore(r io.Reader) error {
-	err := st.restore(stream.NewReader(r))
+	err := st.restore(snapshot.NewReader(r))
 	if err == nil {
 		return nil
 	}
-	if f, ok := r.(interface{ Name() string }); ok && errors.Is(err, stream.ErrBad) {
+	if f, ok := r.(interface{ Name() string }); ok && errors.Is(err, snapshot.ErrInvalidStream) {
 		err = fmt.Errorf("%w: %s: %w", ErrDamaged, f.Name(), err)
 	}
 	return fmt.Errorf("cannot restore shard %d: %w", st.shard, err)
 }
 
 // restore implements Restore.
-func (st *State) restore(in *stream.Reader) error {
+func (st *State) restore(in *snapshot.Reader) error {
 	h, err := in.Header()
 	if err != nil {
 		return err
@@ -48,11 +48,11 @@ func (st *State) restore(in *stream.Reader) error {
 		}
 		return st.store.FlushState()
 	}
-	return st.replace(in, rows.Head{Cluster: h.Cluster, Lineage: h.Lineage, Applied: h.Applied, Term: h.Term, Chain: h.Chain})
+	return st.replace(in, statedb.Head{Cluster: h.Cluster, Lineage: h.Lineage, Applied: h.Applied, Term: h.Term, Chain: h.Chain})
 }
 
 // replace replaces the state with the rest of the stream and sets its head to now.
-func (st *State) replace(in *stream.Reader, now rows.Head) error {
+func (st *State) replace(in *snapshot.Reader, now statedb.Head) error {
 	if err := st.beginRestore(*st.head.Load()); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (st *State) replace(in *stream.Reader, now rows.Head) error {
 }
 
 // CheckOrigin returns ErrForeign if the stream belongs to another shard or cluster.
-func (st *State) CheckOrigin(h stream.Header) error {
+func (st *State) CheckOrigin(h snapshot.Header) error {
 	if cluster := st.head.Load().Cluster; h.Shard != st.shard || h.Cluster != cluster {
 		return fmt.Errorf("%w: the snapshot belongs to shard %d of cluster %q, not to shard %d of cluster %q", ErrForeign, h.Shard, h.Cluster, st.shard, cluster)
 	}
@@ -71,14 +71,14 @@ func (st *State) CheckOrigin(h stream.Header) error {
 }
 
 // beginRestore durably empties the state and sets the restoring flag.
-func (st *State) beginRestore(old rows.Head) error {
+func (st *State) beginRestore(old statedb.Head) error {
 	batch := st.store.state.NewBatch()
-	err := rows.Restoring(batch, st.shard, true)
+	err := statedb.Restoring(batch, st.shard, true)
 	if err != nil {
 		return errors.Join(err, batch.Close())
 	}
 	st.mu.Lock()
-	err = st.commitLocked(batch, rows.Head{Restoring: true, Era: old.Era + 1, Cluster: old.Cluster, Lineage: old.Lineage})
+	err = st.commitLocked(batch, statedb.Head{Restoring: true, Era: old.Era + 1, Cluster: old.Cluster, Lineage: old.Lineage})
 	st.mu.Unlock()
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (st *State) beginRestore(old rows.Head) error {
 }
 
 // writePairs writes the stream's pairs to the state in batches.
-func (st *State) writePairs(in *stream.Reader) error {
+func (st *State) writePairs(in *snapshot.Reader) error {
 	var batch *pebble.Batch
 	commit := func() error {
 		if batch == nil {
@@ -107,7 +107,7 @@ func (st *State) writePairs(in *stream.Reader) error {
 		if batch == nil {
 			batch = st.store.state.NewBatchWithSize(restoreBatch + len(value) + 4096)
 		}
-		if err := batch.Set(rows.Name(st.shard, rows.Shared, key), value, nil); err != nil {
+		if err := batch.Set(statedb.Name(st.shard, statedb.Shared, key), value, nil); err != nil {
 			return err
 		}
 		if batch.Len() < restoreBatch {
@@ -122,9 +122,9 @@ func (st *State) writePairs(in *stream.Reader) error {
 }
 
 // endRestore durably clears the restoring flag and writes the new head.
-func (st *State) endRestore(now rows.Head) error {
+func (st *State) endRestore(now statedb.Head) error {
 	batch := st.store.state.NewBatch()
-	if err := rows.Restoring(batch, st.shard, false); err != nil {
+	if err := statedb.Restoring(batch, st.shard, false); err != nil {
 		return errors.Join(err, batch.Close())
 	}
 	st.mu.Lock()

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
 
-	"quorumta/cluster/store/stream"
+	"quorumta/cluster/store/snapshot"
 )
 
 // filled commits pairs of many sizes to st.
@@ -99,7 +99,7 @@ func TestRestoreKeepsNewerState(t *testing.T) {
 	}
 	bad := bytes.Clone(b)
 	bad[len(bad)-1] ^= 1
-	if err := st.Restore(bytes.NewReader(bad)); !errors.Is(err, stream.ErrBad) || len(viewed(st)) != 1 {
+	if err := st.Restore(bytes.NewReader(bad)); !errors.Is(err, snapshot.ErrInvalidStream) || len(viewed(st)) != 1 {
 		t.Errorf("Restore of a damaged older stream = %v, want ErrBad and an unchanged state", err)
 	}
 }
@@ -151,7 +151,7 @@ func TestRestoreRefusesADamagedStream(t *testing.T) {
 		case 2:
 			r = io.MultiReader(bytes.NewReader(good), strings.NewReader("x"))
 		}
-		if err := st.Restore(r); !errors.Is(err, stream.ErrBad) && !errors.Is(err, ErrForeign) {
+		if err := st.Restore(r); !errors.Is(err, snapshot.ErrInvalidStream) && !errors.Is(err, ErrForeign) {
 			t.Fatalf("damage %d at %d: Restore = %v, want ErrBad or ErrForeign", i, at, err)
 		}
 		if st.Restoring() {

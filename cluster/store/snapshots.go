@@ -7,10 +7,9 @@ import (
 	"strconv"
 
 	"quorumta/cluster/store/snapshot"
-	"quorumta/cluster/store/stream"
 )
 
-// Snapshots opens a shard's snapshot store and cleans up after a crash. It fails with snapshot.ErrLineage if
+// Snapshots opens a shard's snapshot store and cleans up after a crash. It fails with snapshot.ErrStateIDMismatch if
 // the state does not match its marker, and with ErrDamaged if a snapshot is damaged or missing. Any Snapshots
 // returned earlier for the shard must no longer be used.
 func (s *Store) Snapshots(shard uint16, state *State) (*snapshot.Store, error) {
@@ -30,7 +29,7 @@ func (s *Store) Snapshots(shard uint16, state *State) (*snapshot.Store, error) {
 
 // openSnapshots opens a shard's snapshot store without checking it against the state.
 func (s *Store) openSnapshots(shard uint16, state *State) (*snapshot.Store, error) {
-	n, err := snapshot.New(snapshot.Options{
+	n, err := snapshot.OpenStore(snapshot.Options{
 		Shard:  shard,
 		State:  state,
 		Live:   state.liveStream,
@@ -40,7 +39,7 @@ func (s *Store) openSnapshots(shard uint16, state *State) (*snapshot.Store, erro
 		Log:    s.o.Log,
 		Fail:   s.fail,
 	})
-	if errors.Is(err, snapshot.ErrDamaged) {
+	if errors.Is(err, snapshot.ErrMetadataDamaged) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if err != nil {
@@ -62,14 +61,14 @@ func (st *State) liveStream() (now snapshot.Stream, err error) {
 		view.Close()
 		return now, err
 	}
-	now.Header = snapshotHeader(view.header())
-	now.ReadCloser = stream.Live(view)
+	now.StreamPosition = snapshotHeader(view.header())
+	now.ReadCloser = snapshot.NewLiveReader(view)
 	return now, nil
 }
 
 // verifyStream reads a whole stream and checks that it is intact and belongs to this shard.
-func (st *State) verifyStream(r io.Reader) (snapshot.Header, error) {
-	in := stream.NewReader(r)
+func (st *State) verifyStream(r io.Reader) (snapshot.StreamPosition, error) {
+	in := snapshot.NewReader(r)
 	h, err := in.Header()
 	if err == nil {
 		err = st.CheckOrigin(h)
@@ -81,8 +80,8 @@ func (st *State) verifyStream(r io.Reader) (snapshot.Header, error) {
 }
 
 // snapshotHeader converts a stream header for package snapshot.
-func snapshotHeader(h stream.Header) snapshot.Header {
-	return snapshot.Header{Applied: h.Applied, Lineage: h.Lineage}
+func snapshotHeader(h snapshot.Header) snapshot.StreamPosition {
+	return snapshot.StreamPosition{Applied: h.Applied, Lineage: h.Lineage}
 }
 
 // checkNoSnapshotNeeded returns an error if a shard without a snapshot should have one: a log is compacted

@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store/snapshot"
-	"quorumta/cluster/store/stream"
 )
 
 func snapshotsOf(t testing.TB, s *Store) *snapshot.Store {
@@ -204,9 +203,9 @@ func TestInvalidReceivedSnapshotIsRejected(t *testing.T) {
 		data  []byte
 		want  error
 	}{
-		"changed":      {100, bad, stream.ErrBad},
-		"cut short":    {100, good[:len(good)-1], stream.ErrBad},
-		"longer":       {100, append(bytes.Clone(good), 0), stream.ErrBad},
+		"changed":      {100, bad, snapshot.ErrInvalidStream},
+		"cut short":    {100, good[:len(good)-1], snapshot.ErrInvalidStream},
+		"longer":       {100, append(bytes.Clone(good), 0), snapshot.ErrInvalidStream},
 		"behind label": {101, good, snapshot.ErrBehind},
 	} {
 		if _, err := receive(t, n, c.index, c.data); !errors.Is(err, c.want) {
@@ -277,7 +276,7 @@ func TestSnapshotsRefuseAnotherLineage(t *testing.T) {
 	mustClose(t, s)
 	s = open(t, fs)
 	defer mustClose(t, s)
-	if _, err := s.Snapshots(1, stateOf(t, s)); !errors.Is(err, snapshot.ErrLineage) {
+	if _, err := s.Snapshots(1, stateOf(t, s)); !errors.Is(err, snapshot.ErrStateIDMismatch) {
 		t.Errorf("Snapshots = %v, want ErrLineage", err)
 	}
 }
@@ -285,14 +284,14 @@ func TestSnapshotsRefuseAnotherLineage(t *testing.T) {
 // renamed returns a copy of a stream with another lineage and applied index.
 func renamed(t testing.TB, b []byte, applied uint64) []byte {
 	t.Helper()
-	in := stream.NewReader(bytes.NewReader(b))
+	in := snapshot.NewReader(bytes.NewReader(b))
 	h, err := in.Header()
 	if err != nil {
 		t.Fatal(err)
 	}
 	h.Lineage, h.Applied = [16]byte{1}, applied
 	var out bytes.Buffer
-	w := stream.NewWriter(&out, h)
+	w := snapshot.NewWriter(&out, h)
 	if err := in.Body(w.Pair); err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"quorumta/cluster/store/raftlog"
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 // State is one shard's replicated state. Only one goroutine at a time may use Update. All other methods are
@@ -21,15 +21,15 @@ type State struct {
 	dropped atomic.Bool  // dropped is set by Store.Drop
 	views   atomic.Int64 // number of open views
 
-	head    atomic.Pointer[rows.Head] // replaced under mu
-	durable uint64                    // applied index at the last flush; guarded by store.mu
+	head    atomic.Pointer[statedb.Head] // replaced under mu
+	durable uint64                       // applied index at the last flush; guarded by store.mu
 
-	spare atomic.Pointer[rows.Writes] // the last update's emptied list, for the next one
+	spare atomic.Pointer[statedb.Writes] // the last update's emptied list, for the next one
 
 	mu sync.Mutex // serializes commits and guards the fields below
 	// changes are buffered and not yet in Pebble. ahead means that the head in Pebble is out of date; see
 	// writeChanges.
-	changes rows.Changes
+	changes statedb.Changes
 	ahead   bool
 }
 
@@ -67,7 +67,7 @@ func (st *State) loadHead(cluster string) error {
 	}
 	if h == nil {
 		// A new state has nothing on disk until its first batch.
-		h = &rows.Head{Cluster: cluster}
+		h = &statedb.Head{Cluster: cluster}
 	}
 	st.head.Store(h)
 	st.durable = h.Applied
@@ -105,7 +105,7 @@ func (st *State) Durable() uint64 {
 
 // DiskBytes estimates the size of the state's flushed rows, without values in bulk files.
 func (st *State) DiskBytes() (int64, error) {
-	from, to := rows.Span(st.shard)
+	from, to := statedb.Span(st.shard)
 	n, err := st.store.state.EstimateDiskUsage(from, to)
 	return int64(n), err
 }
@@ -135,7 +135,7 @@ func (st *State) Get(key []byte) ([]byte, bool) {
 	if changed {
 		return st.resolveRow(row)
 	}
-	return mustGet(st.store, st.store.state, rows.Name(st.shard, rows.Shared, key))
+	return mustGet(st.store, st.store.state, statedb.Name(st.shard, statedb.Shared, key))
 }
 
 // resolveRow returns the value of a buffered row, reading it from a bulk file if necessary, or false for a
@@ -153,7 +153,7 @@ func (st *State) resolveRow(row []byte) ([]byte, bool) {
 
 // snapshot writes the buffered changes and returns a Pebble snapshot with its head. The head may be nil if
 // none is on disk.
-func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
+func (st *State) snapshot() (*pebble.Snapshot, *statedb.Head, error) {
 	st.mu.Lock()
 	_ = st.writeChangesLocked()
 	snap := st.store.state.NewSnapshot()
@@ -172,7 +172,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 	v, ok, err := s.rows.Get(r, key)
 	if err != nil {
-		panic(s.awaitFatal(s.failRead("state", rows.ShardOf(key), fmt.Errorf("error reading the shard's data: %w", err))))
+		panic(s.awaitFatal(s.failRead("state", statedb.ShardOf(key), fmt.Errorf("error reading the shard's data: %w", err))))
 	}
 	return v, ok
 }
@@ -181,6 +181,6 @@ func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 // mustGet does.
 func mustScan(s *Store, r pebble.Reader, from, to []byte, f func(key, value []byte) bool) {
 	if err := s.rows.Scan(r, from, to, f); err != nil {
-		panic(s.awaitFatal(s.failRead("state", rows.ShardOf(from), fmt.Errorf("error reading the shard's data: %w", err))))
+		panic(s.awaitFatal(s.failRead("state", statedb.ShardOf(from), fmt.Errorf("error reading the shard's data: %w", err))))
 	}
 }

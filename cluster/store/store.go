@@ -13,9 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster/store/filesystem"
-	"quorumta/cluster/store/mark"
 	"quorumta/cluster/store/raftlog"
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 var (
@@ -68,8 +67,8 @@ type Store struct {
 	cache          *pebble.Cache
 	log            *pebble.DB
 	state          *pebble.DB
-	logWatermarks  *mark.File // high-water marks of the logs
-	fileWatermarks *mark.File // high-water marks of the MANIFEST and WAL files
+	logWatermarks  *raftlog.MarkFile // high-water marks of the logs
+	fileWatermarks *raftlog.MarkFile // high-water marks of the MANIFEST and WAL files
 
 	// These fields record that the store has failed.
 	cause   atomic.Pointer[error] // why the store is dead; nil until then
@@ -86,7 +85,7 @@ type Store struct {
 	syncing sync.WaitGroup
 
 	ballast *filesystem.Ballast
-	rows    *rows.Rows // the state's rows and the bulk files
+	rows    *statedb.Rows // the state's rows and the bulk files
 	erasure erasure
 
 	// These fields hold the logs and states that have been opened.
@@ -144,7 +143,7 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(err, s.closePebbles())
 	}
 	path := s.path("marks", "marks")
-	s.logWatermarks, err = mark.Open(mark.Options{FS: s.o.FS, Path: path, Log: o.Log, Fail: s.fail})
+	s.logWatermarks, err = raftlog.OpenMarkFile(raftlog.MarkFileOptions{FS: s.o.FS, Path: path, Log: o.Log, Fail: s.fail})
 	if err != nil {
 		return nil, errors.Join(err, s.closePebbles())
 	}
@@ -185,7 +184,7 @@ func (s *Store) FlushState() error {
 		return err
 	}
 	s.mu.Lock()
-	before := make(map[*State]*rows.Head, len(s.states))
+	before := make(map[*State]*statedb.Head, len(s.states))
 	for _, st := range s.states {
 		before[st] = st.head.Load()
 	}
@@ -324,7 +323,7 @@ func (s *Store) Log(shard uint16) (*raftlog.Log, error) {
 
 // Mark opens a shard's high-water mark. It fails with ErrDamaged if an existing mark is missing or unreadable,
 // and with ErrVoteLost if the log has lost a vote. All calls for one shard return the same Mark.
-func (s *Store) Mark(shard uint16) (*mark.Mark, error) {
+func (s *Store) Mark(shard uint16) (*raftlog.HighWaterMark, error) {
 	l, err := s.Log(shard)
 	if err != nil {
 		return nil, err
@@ -334,7 +333,7 @@ func (s *Store) Mark(shard uint16) (*mark.Mark, error) {
 		return nil, err
 	}
 	m, err := s.logWatermarks.Shard(shard, expected)
-	if errors.Is(err, mark.ErrDamaged) {
+	if errors.Is(err, raftlog.ErrMarkDamaged) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store/raftlog"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // options returns the options of a test store that must not fail.

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"quorumta/cluster/store/raftlog"
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 // Update is a batch of changes to a State, which reads its own writes. It is used by one goroutine and ends
@@ -16,13 +16,13 @@ import (
 type Update struct {
 	state *State
 	// changes holds what was written before the last Get, and writes what was written since.
-	changes rows.Changes
-	writes  rows.Writes
+	changes statedb.Changes
+	writes  statedb.Writes
 	// batch replaces both after the first Scan or DeleteRange. It is nil before that.
 	batch *pebble.Batch
-	refs  rows.References // bulk file references in batch
-	data  *rows.Data      // data of the entry being applied; nil if unknown
-	epoch uint64          // see rows.Readers
+	refs  statedb.References // bulk file references in batch
+	data  *statedb.Data      // data of the entry being applied; nil if unknown
+	epoch uint64             // see statedb.Readers
 	ended bool
 }
 
@@ -38,12 +38,12 @@ func (st *State) Update() *Update {
 // From declares that subsequent values may be slices of data, the entry stored at the bulk file location at
 // (zero if none). Large slices are then stored by reference instead of being written again. data must not be
 // modified.
-func (u *Update) From(data []byte, at rows.Ref) { u.data = &rows.Data{Bytes: data, At: at} }
+func (u *Update) From(data []byte, at statedb.Ref) { u.data = &statedb.Data{Bytes: data, At: at} }
 
 // Get returns the value of a key. The value may be retained but not modified.
 func (u *Update) Get(key []byte) ([]byte, bool) {
 	if u.batch != nil {
-		return mustGet(u.state.store, u.batch, rows.Name(u.state.shard, rows.Shared, key))
+		return mustGet(u.state.store, u.batch, statedb.Name(u.state.shard, statedb.Shared, key))
 	}
 	u.writes.MoveTo(&u.changes)
 	if row, changed := u.changes.Get(key); changed {
@@ -55,7 +55,7 @@ func (u *Update) Get(key []byte) ([]byte, bool) {
 // Scan calls f for the keys in [lo, hi) in ascending order. A nil hi means the end of the shard. f sees the
 // batch as it was when Scan was called, and may modify it.
 func (u *Update) Scan(lo, hi []byte, f func(key, value []byte) bool) {
-	from, to := rows.Bounds(u.state.shard, rows.Shared, lo, hi)
+	from, to := statedb.Bounds(u.state.shard, statedb.Shared, lo, hi)
 	mustScan(u.state.store, u.indexedBatch(), from, to, f)
 }
 
@@ -72,7 +72,7 @@ func (u *Update) set(key, value []byte, fresh bool) {
 		return
 	}
 	value = u.refs.Row(u.state.store.rows, key, value, u.data)
-	u.must(u.batch.Set(rows.Name(u.state.shard, rows.Shared, key), value, nil))
+	u.must(u.batch.Set(statedb.Name(u.state.shard, statedb.Shared, key), value, nil))
 }
 
 // Delete deletes a key.
@@ -81,12 +81,12 @@ func (u *Update) Delete(key []byte) {
 		u.writes.Delete(key)
 		return
 	}
-	u.must(u.batch.Delete(rows.Name(u.state.shard, rows.Shared, key), nil))
+	u.must(u.batch.Delete(statedb.Name(u.state.shard, statedb.Shared, key), nil))
 }
 
 // DeleteRange deletes the keys in [lo, hi). A nil hi means the end of the shard.
 func (u *Update) DeleteRange(lo, hi []byte) {
-	from, to := rows.Bounds(u.state.shard, rows.Shared, lo, hi)
+	from, to := statedb.Bounds(u.state.shard, statedb.Shared, lo, hi)
 	if bytes.Compare(from, to) < 0 {
 		u.must(u.indexedBatch().DeleteRange(from, to, nil))
 	}
@@ -171,7 +171,7 @@ func (u *Update) end() {
 }
 
 // advanceLocked replaces the state's head in memory. It is written to Pebble later.
-func (st *State) advanceLocked(h rows.Head) error {
+func (st *State) advanceLocked(h statedb.Head) error {
 	if st.dropped.Load() {
 		return fmt.Errorf("shard %d: %w", st.shard, raftlog.ErrDropped)
 	}
@@ -199,7 +199,7 @@ func (st *State) writeChangesLocked() error {
 	}
 	h := *st.head.Load()
 	batch := st.store.state.NewBatchWithSize(st.changes.Size())
-	var refs rows.References
+	var refs statedb.References
 	err := st.changes.Write(st.store.rows, batch, st.shard, &refs)
 	if err == nil {
 		err = refs.Write(batch, st.shard, h.Applied)
@@ -216,7 +216,7 @@ func (st *State) writeChangesLocked() error {
 }
 
 // commitLocked writes the buffered changes, commits batch together with the head h, and makes h current.
-func (st *State) commitLocked(batch *pebble.Batch, h rows.Head) error {
+func (st *State) commitLocked(batch *pebble.Batch, h statedb.Head) error {
 	if err := st.writeChangesLocked(); err != nil {
 		return errors.Join(err, batch.Close())
 	}
@@ -228,7 +228,7 @@ func (st *State) commitLocked(batch *pebble.Batch, h rows.Head) error {
 }
 
 // writeLocked adds the head to batch and commits it without a sync.
-func (st *State) writeLocked(batch *pebble.Batch, h rows.Head) error {
+func (st *State) writeLocked(batch *pebble.Batch, h statedb.Head) error {
 	defer st.writes.Start()()
 	if st.dropped.Load() {
 		return errors.Join(fmt.Errorf("shard %d: %w", st.shard, raftlog.ErrDropped), batch.Close())

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"quorumta/cluster/store/rows"
-	"quorumta/cluster/store/stream"
+	"quorumta/cluster/store/snapshot"
+	"quorumta/cluster/store/statedb"
 )
 
 // View is a consistent, read-only snapshot of a state. Close it promptly, because it keeps deleted data on
@@ -18,8 +18,8 @@ type View struct {
 	state *State
 	shard uint16
 	snap  *pebble.Snapshot // nil if closed, or empty because of a restore
-	head  rows.Head
-	epoch uint64 // see rows.Readers
+	head  statedb.Head
+	epoch uint64 // see statedb.Readers
 }
 
 // View opens a view of the current state. During a Restore, or after an interrupted one, the view is empty and
@@ -33,10 +33,10 @@ func (st *State) View() *View {
 	case err != nil:
 		panic(st.store.awaitFatal(st.store.fail(err)))
 	case h == nil: // new
-		h = &rows.Head{Cluster: st.head.Load().Cluster}
+		h = &statedb.Head{Cluster: st.head.Load().Cluster}
 	case h.Restoring:
 		v.Close()
-		h = &rows.Head{Cluster: h.Cluster}
+		h = &statedb.Head{Cluster: h.Cluster}
 	}
 	v.head = *h
 	return v
@@ -47,7 +47,7 @@ func (v *View) Get(key []byte) ([]byte, bool) {
 	if v.snap == nil {
 		return nil, false
 	}
-	return mustGet(v.store, v.snap, rows.Name(v.shard, rows.Shared, key))
+	return mustGet(v.store, v.snap, statedb.Name(v.shard, statedb.Shared, key))
 }
 
 // Scan calls f for the keys in [lo, hi) in ascending order, until it returns false. A nil hi means the end of
@@ -56,7 +56,7 @@ func (v *View) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	if v.snap == nil {
 		return
 	}
-	from, to := rows.Bounds(v.shard, rows.Shared, lo, hi)
+	from, to := statedb.Bounds(v.shard, statedb.Shared, lo, hi)
 	mustScan(v.store, v.snap, from, to, f)
 }
 
@@ -64,9 +64,9 @@ func (v *View) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 func (v *View) Applied() (index, term uint64) { return v.head.Applied, v.head.Term }
 
 // header returns the header of the view's snapshot stream.
-func (v *View) header() stream.Header {
+func (v *View) header() snapshot.Header {
 	h := v.head
-	return stream.Header{Cluster: h.Cluster, Shard: v.shard, Lineage: h.Lineage, Applied: h.Applied, Term: h.Term, Chain: h.Chain}
+	return snapshot.Header{Cluster: h.Cluster, Shard: v.shard, Lineage: h.Lineage, Applied: h.Applied, Term: h.Term, Chain: h.Chain}
 }
 
 // WriteTo writes the view as a snapshot stream (package stream). Size returns its exact length in advance.
@@ -74,7 +74,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	if v.snap == nil {
 		return 0, fmt.Errorf("shard %d is unavailable while its data is being restored from a snapshot", v.shard)
 	}
-	out := stream.NewWriter(w, v.header())
+	out := snapshot.NewWriter(w, v.header())
 	err := v.eachPair(nil, out.Pair)
 	n, closing := out.Close()
 	if err == nil {
@@ -92,7 +92,7 @@ func (v *View) WriteFrames(w io.Writer, from []byte) error {
 	if v.snap == nil {
 		return fmt.Errorf("shard %d is unavailable while its data is being restored from a snapshot", v.shard)
 	}
-	out := stream.Resume(w)
+	out := snapshot.NewFrameWriter(w)
 	if err := v.eachPair(from, out.Pair); err != nil {
 		return err
 	}
@@ -110,16 +110,16 @@ func (v *View) eachPair(from []byte, f func(key, value []byte) error) error {
 		if err != nil {
 			return v.store.failRead("state", v.shard, fmt.Errorf("error reading the shard's data: %w", err))
 		}
-		return f(it.Key()[rows.PrefixLen:], value)
+		return f(it.Key()[statedb.PrefixLen:], value)
 	})
 }
 
 // Size returns the exact length of what WriteTo writes, without reading large values.
 func (v *View) Size() (int64, error) {
-	size := stream.NewSizer(v.header())
+	size := snapshot.NewSizer(v.header())
 	err := v.walk(nil, func(it *pebble.Iterator) error {
 		n, err := v.store.rows.Length(it)
-		size.Add(len(it.Key())-rows.PrefixLen, n)
+		size.Add(len(it.Key())-statedb.PrefixLen, n)
 		return err
 	})
 	return size.Total(), err
@@ -130,8 +130,8 @@ func (v *View) walk(lo []byte, f func(*pebble.Iterator) error) (err error) {
 	if v.snap == nil {
 		return nil
 	}
-	from, to := rows.Bounds(v.shard, rows.Shared, lo, nil)
-	failed := rows.Walk(v.snap, from, to, func(it *pebble.Iterator) bool {
+	from, to := statedb.Bounds(v.shard, statedb.Shared, lo, nil)
+	failed := statedb.Walk(v.snap, from, to, func(it *pebble.Iterator) bool {
 		err = f(it)
 		return err == nil
 	})
@@ -144,7 +144,7 @@ func (v *View) walk(lo []byte, f func(*pebble.Iterator) error) (err error) {
 // SHA256 returns the digest of the replicated pairs, excluding node-local keys. It equals the digest in the
 // view's snapshot stream.
 func (v *View) SHA256() [32]byte {
-	d := stream.NewDigest()
+	d := snapshot.NewDigest()
 	v.Scan(nil, nil, func(key, value []byte) bool {
 		d.Add(key, value)
 		return true

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/cluster/pack"
+	"quorumta/internal/compress"
 )
 
 // extendedBit is the highest bit of a frame's length. It marks the extended frames used between zones:
@@ -45,7 +45,7 @@ type Zones interface {
 	// members support extended frames.
 	Zone(peer string) string
 	// Packer returns the node's compressor.
-	Packer() *pack.Compressor
+	Packer() *compress.Compressor
 }
 
 // omittedEntry is an entry whose data must be fetched from another replica.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/system/stack"
+	"quorumta/internal/goroutine"
 )
 
 const (
@@ -169,7 +169,7 @@ type heartbeatResult struct {
 
 // exchangeHeartbeat sends one heartbeat that heartbeats.begin has registered, and delivers its result.
 func (t *Transport) exchangeHeartbeat(id raft.ServerID, target raft.ServerAddress, args raft.AppendEntriesRequest, responses chan<- heartbeatResult) {
-	stack.Reserve()
+	goroutine.GrowStack()
 	var a heartbeatResult
 	sent := time.Now()
 	a.err = t.exchange(&t.heartbeats.links, id, target, &args, &a.resp)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 )
 
 // errTermEnded wraps net.ErrClosed so that it is logged as routine.
-var errTermEnded = errmark.With(errors.New("the Raft request was not sent because its term has ended"), net.ErrClosed)
+var errTermEnded = errutil.Mark(errors.New("the Raft request was not sent because its term has ended"), net.ErrClosed)
 
 // idlePacer paces the requests to followers that have the whole log and know that it is committed (PROTOCOL 26).
 //
@@ -125,7 +125,7 @@ func (t *Transport) awaitTurn(peer raft.ServerID, args *raft.AppendEntriesReques
 		case <-time.After(wait):
 		case <-ended:
 		case <-t.done:
-			return errmark.With(raft.ErrTransportShutdown, net.ErrClosed) // routine, like errTermEnded
+			return errutil.Mark(raft.ErrTransportShutdown, net.ErrClosed) // routine, like errTermEnded
 		}
 		if t.o.Term() > args.Term {
 			return errTermEnded

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/errutil"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 
 var (
 	errPipelineEnded = errors.New("an earlier attempt to replicate log entries failed")
-	errLowLatency    = errmark.With(errors.New("pipelined replication is no longer needed because the latency to the follower is now low"), net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
+	errLowLatency    = errutil.Mark(errors.New("pipelined replication is no longer needed because the latency to the follower is now low"), net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
 )
 
 // pipeline sends appends to a distant follower without waiting for earlier responses. The follower processes

@@ -17,7 +17,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/cluster/wire"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // withPair runs f with two connected transports, without Raft.

@@ -21,9 +21,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/cluster/pack"
 	"quorumta/cluster/wire"
-	"quorumta/internal/test/sim"
+	"quorumta/internal/compress"
+	"quorumta/test/sim"
 )
 
 var zones = map[string]string{"n1": "a", "n2": "b", "n3": "b"}
@@ -341,13 +341,13 @@ func TestCorruptNeighborDataIsRejected(t *testing.T) {
 	}
 }
 
-type fuzzZones struct{ packer *pack.Compressor }
+type fuzzZones struct{ packer *compress.Compressor }
 
-func (fuzzZones) Zone(string) string         { return "" }
-func (z fuzzZones) Packer() *pack.Compressor { return z.packer }
+func (fuzzZones) Zone(string) string             { return "" }
+func (z fuzzZones) Packer() *compress.Compressor { return z.packer }
 
 func FuzzForm(f *testing.F) {
-	tr := &Transport{o: Options{Zones: fuzzZones{pack.New()}, Log: hclog.NewNullLogger()}}
+	tr := &Transport{o: Options{Zones: fuzzZones{compress.New()}, Log: hclog.NewNullLogger()}}
 	r := sampleAppend()
 	r.Entries[0].Data = bytes.Repeat([]byte("much "), 1000)
 	for _, pack := range []bool{false, true} {

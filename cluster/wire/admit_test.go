@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // Dialing a member checks the certificate's common name, whatever hosts it also lists.

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/system/errmark"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/errutil"
+	"quorumta/internal/rpc"
 )
 
 const (
@@ -337,9 +337,9 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 		if errors.As(err, &e) && e.Meta().Get(rejectionHeader) != "" && p.o.Refused != nil {
 			p.o.Refused(e.Meta().Get(rejectionHeader))
 		}
-		return nil, errmark.With(fmt.Errorf("%w: %w", ErrForeign, err), ErrUnreachable)
+		return nil, errutil.Mark(fmt.Errorf("%w: %w", ErrForeign, err), ErrUnreachable)
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		return nil, errmark.With(fmt.Errorf("%w (%w)", rpc.ErrNoMethod, err), ErrUnreachable)
+		return nil, errutil.Mark(fmt.Errorf("%w (%w)", rpc.ErrNoMethod, err), ErrUnreachable)
 	}
 	return nil, fmt.Errorf("%w: the %q request to %s failed: %w", ErrUnreachable, method, node, err)
 }
@@ -350,7 +350,7 @@ func (e *rpcEndpoint) callLocal(ctx context.Context, method string, request []by
 	h := e.handlers[method]
 	e.mu.Unlock()
 	if h == nil {
-		return nil, errmark.With(fmt.Errorf("%w (method %q)", rpc.ErrNoMethod, method), ErrUnreachable)
+		return nil, errutil.Mark(fmt.Errorf("%w (method %q)", rpc.ErrNoMethod, method), ErrUnreachable)
 	}
 	self := caller{name: nameOf(e.port.o.Self), id: e.port.o.Self}
 	resp, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 )
 
 // IntroduceMethod is the only RPC that a node may call without being a known member. It still needs
@@ -22,7 +22,7 @@ type Introduction func(from control.Certificate, member bool, request []byte) er
 
 // HandleIntroductions sets the handler of IntroduceMethod. It is called before Run.
 func (p *Port) HandleIntroductions(h Introduction) {
-	IntroduceRPC.Handle(rpc.On(p), func(ctx context.Context, request rpc.Raw) (rpc.Raw, error) {
+	IntroduceRPC.Handle(rpc.RegistryFor(p), func(ctx context.Context, request rpc.Raw) (rpc.Raw, error) {
 		c, _ := ctx.Value(callerKey{}).(caller)
 		return nil, h(c.certificate, !c.nonMember, request)
 	})

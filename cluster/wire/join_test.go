@@ -17,7 +17,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // runJoinPort runs a port that handles join requests with f.

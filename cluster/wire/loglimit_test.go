@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // Repeated rejections cannot fill the disk with log lines.

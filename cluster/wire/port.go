@@ -21,8 +21,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/pack"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/compress"
+	"quorumta/internal/rpc"
 )
 
 const (
@@ -92,7 +92,7 @@ type Port struct {
 	rejected   metric.Int64Counter
 	rejectLog  logLimiter
 	traffic    traffic
-	compressor *pack.Compressor
+	compressor *compress.Compressor
 	bursts     burstPool
 
 	mu     sync.Mutex // guards layers
@@ -110,11 +110,11 @@ func New(o Options) (*Port, error) {
 	if o.Unrecognized == nil {
 		o.Unrecognized = func(UnrecognizedCall) {}
 	}
-	p := &Port{o: o, roster: newRoster(o.Members, o.Admits), layers: map[uint16]*Layer{}, compressor: pack.New()}
+	p := &Port{o: o, roster: newRoster(o.Members, o.Admits), layers: map[uint16]*Layer{}, compressor: compress.New()}
 	p.handshakes.addMembers(o.Members)
 	p.traffic.setMembers(nameOf(o.Self), o.Members)
 	p.calls = newRPCEndpoint(p)
-	replicaMethod.Handle(rpc.On(p), p.serveReplica)
+	replicaMethod.Handle(rpc.RegistryFor(p), p.serveReplica)
 	var err error
 	p.rejected, err = o.Meter.Int64Counter("quorumta_raft_refused_connections",
 		metric.WithDescription("Connections rejected by the cluster port; by reason"))

@@ -13,7 +13,7 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // A restarting member leaves connections that end at any point. They must not count as rejections, which

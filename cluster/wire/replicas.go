@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 )
 
 // replicaMethod is the RPC that carries requests between the replicas of a shard, outside Raft. A request

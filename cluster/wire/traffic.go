@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/cluster/pack"
+	"quorumta/internal/compress"
 )
 
 // trafficKind classifies the bytes sent between members.
@@ -115,7 +115,7 @@ func (t *traffic) publish(m metric.Meter, zone func(member string) string) error
 func (l *Layer) Zone(peer string) string { return l.port.o.Zone(nameOf(peer)) }
 
 // Packer returns the compressor for data sent to other zones.
-func (l *Layer) Packer() *pack.Compressor { return l.port.compressor }
+func (l *Layer) Packer() *compress.Compressor { return l.port.compressor }
 
 // countAs attributes the connection's later writes to a member and a kind of traffic.
 func (c *memberConn) countAs(s *peerTraffic, k trafficKind) {

@@ -11,7 +11,7 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 // sentBytes returns the traffic metric by peer, zone and kind.

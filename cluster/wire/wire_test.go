@@ -20,19 +20,19 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/internal/system/rpc"
-	"quorumta/internal/test/certs"
-	"quorumta/internal/test/sim"
+	"quorumta/internal/rpc"
+	"quorumta/internal/testenv"
+	"quorumta/test/sim"
 )
 
 // authority signs certificates for one cluster.
 type authority struct {
 	t testing.TB
-	*certs.Cert
+	*testenv.Cert
 }
 
 func newAuthority(t testing.TB) *authority {
-	return &authority{t, certs.NewCA(t)}
+	return &authority{t, testenv.NewCA(t)}
 }
 
 func (a *authority) config(name string) *tls.Config {
@@ -41,7 +41,7 @@ func (a *authority) config(name string) *tls.Config {
 
 // issue returns a TLS configuration with a certificate for the subject and hosts.
 func (a *authority) issue(subject pkix.Name, hosts ...string) *tls.Config {
-	cert := certs.New(a.t, certs.Spec{Issuer: a.Cert, Names: hosts, Edit: func(c *x509.Certificate) { c.Subject = subject }})
+	cert := testenv.NewCert(a.t, testenv.CertSpec{Issuer: a.Cert, Names: hosts, Edit: func(c *x509.Certificate) { c.Subject = subject }})
 	return &tls.Config{Certificates: []tls.Certificate{cert.TLS()}, RootCAs: a.Pool(), ClientCAs: a.Pool()}
 }
 

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"quorumta/cmd/quorumta-client/called"
+	"quorumta/sendmail"
 )
 
-func main() { os.Exit(called.Run(os.Args)) }
+func main() { os.Exit(sendmail.Run(os.Args)) }

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/config"
-	"quorumta/internal/sendapi/keys"
-	"quorumta/internal/system/textfile"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/config"
+	"quorumta/internal/textfile"
+	"quorumta/sendapi/keys"
 )
 
 // apiCommands holds the subcommands of "quorumta api".
@@ -32,14 +32,14 @@ type apiKeyResult struct {
 	Name string `json:"name"`
 	Key  string `json:"key,omitempty"`
 	Line string `json:"line,omitempty"`
-	console.Effect
+	cli.ChangeResult
 }
 
 // Run generates an API key and prints it. Only the key's hash is ever stored.
-func (c *apiKeyCmd) Run(s console.Streams) error {
-	key, line, err := keys.New(c.Name, console.Whoami()+", "+time.Now().UTC().Format(time.DateOnly))
+func (c *apiKeyCmd) Run(s cli.Streams) error {
+	key, line, err := keys.New(c.Name, cli.CurrentUser()+", "+time.Now().UTC().Format(time.DateOnly))
 	if err != nil {
-		return console.UsageError{Text: c.Name + ": " + err.Error()}
+		return cli.UsageError{Text: c.Name + ": " + err.Error()}
 	}
 	result, text := apiKeyResult{Name: c.Name, Key: key, Line: line}, key
 	exists, err := c.hasKey()
@@ -50,17 +50,17 @@ func (c *apiKeyCmd) Run(s console.Streams) error {
 	case c.Add == "":
 		text += "\n" + line
 	case exists:
-		result, text = apiKeyResult{Name: c.Name, Effect: console.EffectIf(false)}, ""
-		fmt.Fprintln(s.Err, console.Unchanged, c.Add, "already has a key for", c.Name)
+		result, text = apiKeyResult{Name: c.Name, ChangeResult: cli.ResultIfChanged(false)}, ""
+		fmt.Fprintln(s.Err, cli.UnchangedPrefix, c.Add, "already has a key for", c.Name)
 	default:
-		result.Effect, err = console.EffectIf(true), c.appendLine(line)
+		result.ChangeResult, err = cli.ResultIfChanged(true), c.appendLine(line)
 		if err == nil && config.ReadDirectoryState(c.Add) != nil {
 			fmt.Fprintln(s.Err, "to make the key valid on all nodes, run quorumta apply", c.Add)
 		}
 	}
 	switch {
 	case err == nil && c.JSON:
-		err = console.PrintJSON(s.Out, result)
+		err = cli.PrintJSON(s.Out, result)
 	case err == nil && text != "":
 		_, err = fmt.Fprintln(s.Out, text)
 	}
@@ -73,7 +73,7 @@ func (c *apiKeyCmd) hasKey() (bool, error) {
 		return false, nil
 	}
 	if c.Add == "" {
-		return false, console.UsageError{Text: "--ensure requires --add FILE"}
+		return false, cli.UsageError{Text: "--ensure requires --add FILE"}
 	}
 	text, err := textfile.Read(c.Add)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -8,14 +8,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/cli"
 )
 
 // Root adds API keys, and the node reads them as another user.
 func TestAPIKeyFileIsReadableByTheNode(t *testing.T) {
 	t.Cleanup(func(mask int) func() { return func() { unix.Umask(mask) } }(unix.Umask(0o022)))
 	file := filepath.Join(t.TempDir(), "keys")
-	if err := (&apiKeyCmd{Name: "shop", Add: file}).Run(console.Streams{Out: io.Discard}); err != nil {
+	if err := (&apiKeyCmd{Name: "shop", Add: file}).Run(cli.Streams{Out: io.Discard}); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o644 {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/cmd/quorumta/internal/pod"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/cmd/quorumta/kubecmd"
 	"quorumta/node"
 )
 
@@ -20,7 +20,7 @@ type checkCmd struct {
 }
 
 // Run validates the configuration and prints one line for each error.
-func (c *checkCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *checkCmd) Run(ctx context.Context, s cli.Streams) error {
 	result, err := node.Check(ctx, node.CheckOptions{Path: c.Config, Node: c.Node, Force: c.Force, AllowDefects: c.Force, NoSecrets: c.NoSecrets}, s.Err)
 	if !c.NoSecrets {
 		for _, note := range node.UpgradeNotes(c.Config, c.Node) {
@@ -31,7 +31,7 @@ func (c *checkCmd) Run(ctx context.Context, s console.Streams) error {
 		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, countOf(result.NewDefects, "defect"))
 	}
 	if errors.Is(err, node.ErrPrinted) || (err == nil && result.OpenAtFirstStart) {
-		return console.ErrSaid
+		return cli.ErrReported
 	}
 	if err != nil {
 		return err
@@ -65,20 +65,20 @@ func countOf(n int, noun string) string {
 	return fmt.Sprint(n, " ", noun)
 }
 
-// checkImported implements migrate.Checker.
+// checkImported implements importcmd.Checker.
 func checkImported(path string, w io.Writer) (valid bool, defects int) {
 	result, valid := runCheck(context.Background(), node.CheckOptions{Path: path, AllowDefects: true}, w)
 	return valid, result.NewDefects
 }
 
-// checkGenerated implements founding.Command.Check.
+// checkGenerated implements initcmd.Command.Check.
 func checkGenerated(ctx context.Context, path string, noSecrets, allowDefects bool, w io.Writer) bool {
 	_, ok := runCheck(ctx, node.CheckOptions{Path: path, NoSecrets: noSecrets, AllowDefects: allowDefects}, w)
 	return ok
 }
 
-// checkRelease implements pod.Checker.
-func checkRelease(ctx context.Context, q pod.CheckRequest, w io.Writer) bool {
+// checkRelease implements kubecmd.Checker.
+func checkRelease(ctx context.Context, q kubecmd.CheckRequest, w io.Writer) bool {
 	_, ok := runCheck(ctx, node.CheckOptions{Path: q.Path, Baseline: q.Baseline, NoSecrets: q.NoSecrets, AllowDefects: q.AllowDefects}, w)
 	return ok
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/cmd/quorumta/messages"
-	"quorumta/internal/test/testenv"
+	"quorumta/cmd/quorumta/queuecmd"
+	"quorumta/internal/testenv"
 )
 
 // TestDocumentedCommands checks every quorumta command on every page against the real command
@@ -67,7 +67,7 @@ func documentationParser(t *testing.T, more ...kong.Option) *kong.Kong {
 	mappers := kong.NewRegistry().RegisterDefaults()
 	anyPath := mappers.ForNamedType("path", nil)
 	mappers.RegisterName("existingfile", anyPath) // for the elements of a list
-	parser, err := kong.New(new(cli), append(more, kong.Vars{"version": ""}, kong.NoDefaultHelp(), kong.NamedMapper("existingfile", anyPath))...)
+	parser, err := kong.New(new(rootCommand), append(more, kong.Vars{"version": ""}, kong.NoDefaultHelp(), kong.NamedMapper("existingfile", anyPath))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func checkCommands(t *testing.T, page string) (checked int, problems []string) {
 				continue
 			}
 			args := shellWords(script[at[2]:])
-			_, err := documentationParser(t).Parse(messages.Typed(args)) // a parser remembers flags
+			_, err := documentationParser(t).Parse(queuecmd.EscapeNegatedTerms(args)) // a parser remembers flags
 			note(args, err)
 		}
 	}

@@ -9,12 +9,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/system/atomicfile"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/encryption/keysource"
-	"quorumta/internal/system/textfile"
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/internal/encryption"
+	"quorumta/internal/fileutil"
+	"quorumta/internal/textfile"
 )
 
 // encryptionCommands holds the subcommands of "quorumta encryption".
@@ -25,27 +24,27 @@ type encryptionCommands struct {
 }
 
 type reactivateKeyCmd struct {
-	console.Target
+	cli.Target
 	Key string `arg:"" help:"ID of the key. It must be the last key on every full node."`
 }
 
 // Run asks the cluster to make a retired key the active one.
-func (c *reactivateKeyCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Change(ctx, &c.Target, s, "key "+c.Key+" is active again", func(client *api.Client, ctx context.Context) (api.Done, error) {
-		return client.ReactivateKey(ctx, api.ReactivateKeyRequest{Key: c.Key, By: console.Whoami()})
+func (c *reactivateKeyCmd) Run(ctx context.Context, s cli.Streams) error {
+	return cli.RunChange(ctx, &c.Target, s, "key "+c.Key+" is active again", func(client *api.Client, ctx context.Context) (api.Result, error) {
+		return client.ReactivateKey(ctx, api.ReactivateKeyRequest{Key: c.Key, By: cli.CurrentUser()})
 	})
 }
 
 type abandonKeyCmd struct {
-	console.Target
+	cli.Target
 	Key string `arg:"" help:"ID of the key, as shown by \"cluster status\". No full node may have it."`
 }
 
 // Run asks the cluster to do without a lost key.
-func (c *abandonKeyCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *abandonKeyCmd) Run(ctx context.Context, s cli.Streams) error {
 	done := "abandoned key " + c.Key + "; if it was the active one, the cluster accepts mail once every full node has the same new key"
-	return console.Change(ctx, &c.Target, s, done, func(client *api.Client, ctx context.Context) (api.Done, error) {
-		return client.AbandonKey(ctx, api.AbandonKeyRequest{Key: c.Key, By: console.Whoami()})
+	return cli.RunChange(ctx, &c.Target, s, done, func(client *api.Client, ctx context.Context) (api.Result, error) {
+		return client.AbandonKey(ctx, api.AbandonKeyRequest{Key: c.Key, By: cli.CurrentUser()})
 	})
 }
 
@@ -59,12 +58,12 @@ type newKeyResult struct {
 	ID   encryption.KeyID `json:"id"`
 	File string           `json:"file,omitempty"`
 	Key  string           `json:"key,omitempty"`
-	console.Effect
+	cli.ChangeResult
 }
 
 // Run generates a key, and stores or prints it.
-func (c *newKeyCmd) Run(s console.Streams) error {
-	key := encryption.Generate()
+func (c *newKeyCmd) Run(s cli.Streams) error {
+	key := encryption.GenerateKey()
 	ring, err := encryption.ParseRing([]byte(key))
 	if err != nil {
 		return err
@@ -75,12 +74,12 @@ func (c *newKeyCmd) Run(s console.Streams) error {
 		if err := addKey(c.File, line); err != nil {
 			return fmt.Errorf("cannot add a key to %s: %w", c.File, err)
 		}
-		result.File, result.Key, result.Effect = c.File, "", console.EffectIf(true)
+		result.File, result.Key, result.ChangeResult = c.File, "", cli.ResultIfChanged(true)
 		text = fmt.Sprintf("Added key %s to %s.\nKeep a copy in a safe place: mail cannot be recovered without its key.\n"+
 			"To use the key, copy the file to every node except witnesses, name it in encryption.key_file, and reload the nodes.", result.ID, c.File)
 	}
 	if c.JSON {
-		return console.PrintJSON(s.Out, result)
+		return cli.PrintJSON(s.Out, result)
 	}
 	_, err = fmt.Fprintln(s.Out, text)
 	return err
@@ -92,7 +91,7 @@ func addKey(path, line string) error {
 	old, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && len(old) == 0:
-		line = keysource.FileHeader + line
+		line = encryption.KeyFileHeader + line
 	case err != nil:
 		return err
 	default:
@@ -114,5 +113,5 @@ func addKey(path, line string) error {
 	if err == nil {
 		_, err = f.WriteString(line)
 	}
-	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(path)))
+	return errors.Join(err, f.Sync(), f.Close(), fileutil.SyncDir(filepath.Dir(path)))
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/internal/system/duration"
+	"quorumta/internal/timeutil"
 )
 
 // parseArgs parses a command line. The last value of a repeated flag counts, so that the caller of a wrapper can override
@@ -96,7 +96,7 @@ func decodeDuration(ctx *kong.DecodeContext, target reflect.Value) error {
 	if err := ctx.Scan.PopValueInto("duration", &text); err != nil {
 		return err
 	}
-	d, err := duration.Parse(text)
+	d, err := timeutil.ParseDuration(text)
 	target.SetInt(int64(d))
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/cli"
 )
 
 // A valid command line gets as far as the missing credentials.
@@ -39,8 +39,8 @@ func TestFlagValuesAreUsedOrRefused(t *testing.T) {
 			target = " --dir"
 		}
 		var stderr strings.Builder
-		status := run(t.Context(), append(strings.Fields(line+target), filepath.Join(t.TempDir(), valid)), console.Streams{Out: io.Discard, Err: &stderr})
-		if !strings.Contains(stderr.String(), want) || (status == console.ExitUsage) == (want == valid) {
+		status := run(t.Context(), append(strings.Fields(line+target), filepath.Join(t.TempDir(), valid)), cli.Streams{Out: io.Discard, Err: &stderr})
+		if !strings.Contains(stderr.String(), want) || (status == cli.ExitUsage) == (want == valid) {
 			t.Errorf("%s: exit %d, %q, want %q", line, status, &stderr, want)
 		}
 	}
@@ -60,7 +60,7 @@ func TestIgnoredFlagsCauseWarning(t *testing.T) {
 		"cluster profile p --config empty.yaml --type cpu --for 5s":  "",
 	} {
 		var stderr strings.Builder
-		run(t.Context(), strings.Fields(line), console.Streams{Out: io.Discard, Err: &stderr})
+		run(t.Context(), strings.Fields(line), cli.Streams{Out: io.Discard, Err: &stderr})
 		warned := strings.Contains(stderr.String(), "warning:")
 		if warned != (want != "") || !strings.HasPrefix(stderr.String(), want) {
 			t.Errorf("%s printed %q, want the warning %q", line, &stderr, want)

@@ -8,17 +8,16 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/cmd/quorumta/manual"
-	"quorumta/cmd/quorumta/messages"
-	"quorumta/internal/test/testenv"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/cmd/quorumta/queuecmd"
+	"quorumta/internal/testenv"
 )
 
 // runLine runs a command line in this process.
 func runLine(t *testing.T, line string) (stdout, stderr string, status int) {
 	t.Helper()
 	var out, errs strings.Builder
-	status = run(t.Context(), strings.Fields(line), console.Streams{Out: &out, Err: &errs})
+	status = run(t.Context(), strings.Fields(line), cli.Streams{Out: &out, Err: &errs})
 	return out.String(), errs.String(), status
 }
 
@@ -26,7 +25,7 @@ func runLine(t *testing.T, line string) (stdout, stderr string, status int) {
 func TestAliases(t *testing.T) {
 	t.Parallel()
 	parse := func(line string) any {
-		parser, err := kong.New(new(cli), kong.Vars{"version": ""})
+		parser, err := kong.New(new(rootCommand), kong.Vars{"version": ""})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +59,7 @@ func TestAliases(t *testing.T) {
 func TestHelpFitsOnAScreen(t *testing.T) {
 	t.Parallel()
 	out, _, status := runLine(t, "help")
-	if lines := strings.Count(out, "\n"); status != console.ExitOK || lines > 50 || !strings.Contains(out, "Cluster commands:") || strings.Contains(out, "\nCommands:") {
+	if lines := strings.Count(out, "\n"); status != cli.ExitOK || lines > 50 || !strings.Contains(out, "Cluster commands:") || strings.Contains(out, "\nCommands:") {
 		t.Errorf("help: status %d, %d lines; want status 0, at most 50 lines and grouped commands:\n%s", status, lines, out)
 	}
 }
@@ -69,16 +68,16 @@ func TestHelpFitsOnAScreen(t *testing.T) {
 func TestHelpCommand(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	t.Parallel()
-	parser, err := kong.New(new(cli), kong.Vars{"version": ""})
+	parser, err := kong.New(new(rootCommand), kong.Vars{"version": ""})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range parser.Model.Leaves(true) {
 		out, errs, status := runLine(t, "help "+c.Path())
-		if status != console.ExitOK || !strings.HasPrefix(out, "Usage: quorumta "+c.Path()) || strings.Contains(out, "--why") {
+		if status != cli.ExitOK || !strings.HasPrefix(out, "Usage: quorumta "+c.Path()) || strings.Contains(out, "--why") {
 			t.Errorf("help %s: status %d, want its usage without legacy names:\n%s%s", c.Path(), status, out, errs)
 		}
-		for _, line := range manual.Examples(c) {
+		for _, line := range cli.CommandExamples(c) {
 			if !strings.Contains(out, "\n  "+line+"\n") {
 				t.Errorf("help %s lacks the example %s:\n%s", c.Path(), line, out)
 			}
@@ -100,14 +99,14 @@ func TestExamples(t *testing.T) {
 	t.Parallel()
 	common := []string{"config", "admin", "credentials", "json", "ensure"}
 	for _, c := range documentationParser(t).Model.Leaves(true) {
-		examples := manual.Examples(c)
+		examples := cli.CommandExamples(c)
 		hasOwnFlags := slices.ContainsFunc(c.Flags, func(f *kong.Flag) bool { return f.Required || !slices.Contains(common, f.Name) })
 		if len(examples) == 0 && (len(c.Positional) > 0 || hasOwnFlags) {
 			t.Errorf(`%s has no example; add the tag example:"quorumta %[1]s ..."`, c.Path())
 		}
 		for _, line := range examples {
 			args := shellWords(strings.TrimPrefix(line, "quorumta "))
-			k, err := documentationParser(t, kong.IgnoreFields(unusedCommandPatterns(args)...)).Parse(messages.Typed(args))
+			k, err := documentationParser(t, kong.IgnoreFields(unusedCommandPatterns(args)...)).Parse(queuecmd.EscapeNegatedTerms(args))
 			if err != nil {
 				t.Errorf("%s: %v", line, err)
 			} else if k.Selected().Path() != c.Path() {
@@ -125,7 +124,7 @@ func TestErrorsListOnlyCurrentValues(t *testing.T) {
 		"queue list --state stuck":                     `--state must be one of due, deferred, held, restored, in_flight, pending, but is "stuck"`,
 		"events --format xml":                          `--format must be one of parquet, csv, json, but is "xml"`,
 	} {
-		if _, errs, status := runLine(t, line); status != console.ExitUsage || !strings.Contains(errs, want) {
+		if _, errs, status := runLine(t, line); status != cli.ExitUsage || !strings.Contains(errs, want) {
 			t.Errorf("%s: status %d, %q; want %q", line, status, errs, want)
 		}
 	}
@@ -141,7 +140,7 @@ func TestUsageErrorsPointToHelp(t *testing.T) {
 		"bogus":              "(see quorumta help)",
 		"help queue bogus":   "(see quorumta help queue)",
 	} {
-		if out, errs, status := runLine(t, line); status != console.ExitUsage || out != "" || !strings.Contains(errs, want) {
+		if out, errs, status := runLine(t, line); status != cli.ExitUsage || out != "" || !strings.Contains(errs, want) {
 			t.Errorf("%q: status %d, stdout %q, stderr %q; want %q", line, status, out, errs, want)
 		}
 	}

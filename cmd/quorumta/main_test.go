@@ -12,7 +12,7 @@ func TestParserBuildsOnlyTheInvokedCommand(t *testing.T) {
 	t.Parallel()
 	// offered lists the commands and flags under the named command, or under all commands for "".
 	offered := func(below string, args ...string) (lines []string) {
-		parser, err := kong.New(new(cli), kong.Vars{"version": ""}, kong.IgnoreFields(unusedCommandPatterns(args)...))
+		parser, err := kong.New(new(rootCommand), kong.Vars{"version": ""}, kong.IgnoreFields(unusedCommandPatterns(args)...))
 		if err != nil {
 			t.Fatal(err)
 		}

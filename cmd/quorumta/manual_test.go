@@ -9,18 +9,18 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/cmd/quorumta/manual"
+	"quorumta/cmd/quorumta/cli"
 )
 
 // The man pages list every command and flag, and bash completes them.
 func TestManPagesAndCompletionCoverAllCommands(t *testing.T) {
 	t.Parallel()
-	parser, err := kong.New(new(cli), kong.Name("quorumta"), kong.Vars{"version": ""})
+	parser, err := kong.New(new(rootCommand), kong.Name("quorumta"), kong.Vars{"version": ""})
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := manual.Write(parser.Model.Node, dir); err != nil {
+	if err := cli.WriteManual(parser.Model.Node, dir); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range parser.Model.Leaves(true) {

@@ -10,15 +10,15 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/cmd/quorumta/compat"
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/test/compat"
 )
 
 // Every command of an earlier release still exists, with its arguments and flags.
 func TestOfferedCommands(t *testing.T) {
 	t.Parallel()
-	parser, err := kong.New(new(cli), kong.Name("quorumta"), kong.Vars{"version": ""})
+	parser, err := kong.New(new(rootCommand), kong.Name("quorumta"), kong.Vars{"version": ""})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,9 +29,9 @@ func TestOfferedCommands(t *testing.T) {
 func TestOfferedStatuses(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[int]error{
-		0: nil, 1: errors.New("failed"), 2: console.UsageError{Text: "no such flag"}, 75: fmt.Errorf("ask: %w", api.ErrNoQuorum),
+		0: nil, 1: errors.New("failed"), 2: cli.UsageError{Text: "no such flag"}, 75: fmt.Errorf("ask: %w", api.ErrNoQuorum),
 	} {
-		if got := console.Status(err); got != want {
+		if got := cli.ExitStatus(err); got != want {
 			t.Errorf("Status(%v) = %d, want %d", err, got, want)
 		}
 	}

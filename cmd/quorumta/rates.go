@@ -9,8 +9,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
 	"quorumta/mail"
 )
 
@@ -22,28 +22,28 @@ type rateCommands struct {
 }
 
 type rateListCmd struct {
-	console.Target
+	cli.Target
 	Rate  string `arg:"" optional:"" help:"Name of a rate limit. Default: all rate limits."`
 	Limit int    `help:"Maximum number of counters to list, up to 1000." default:"100"`
 }
 
 // Run prints the highest rate limit counters.
-func (c *rateListCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *rateListCmd) Run(ctx context.Context, s cli.Streams) error {
 	return printRates(ctx, s, c.Target, api.RatesRequest{Rate: c.Rate, Limit: c.Limit})
 }
 
 type rateShowCmd struct {
-	console.Target
+	cli.Target
 	Key string `arg:"" help:"User name, email address, IP address or network, as shown by \"rate list\"."`
 }
 
 // Run prints all rate limit counters for one key.
-func (c *rateShowCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *rateShowCmd) Run(ctx context.Context, s cli.Streams) error {
 	return printRates(ctx, s, c.Target, api.RatesRequest{Key: c.Key})
 }
 
 // printRates fetches the rate limit counters that match q and prints them as a table or as JSON.
-func printRates(ctx context.Context, s console.Streams, t console.Target, q api.RatesRequest) error {
+func printRates(ctx context.Context, s cli.Streams, t cli.Target, q api.RatesRequest) error {
 	client, err := t.Dial()
 	if err != nil {
 		return err
@@ -54,9 +54,9 @@ func printRates(ctx context.Context, s console.Streams, t console.Target, q api.
 		return err
 	}
 	if t.JSON {
-		return console.PrintJSON(s.Out, all)
+		return cli.PrintJSON(s.Out, all)
 	}
-	w := console.NewTable(s.Out, 0)
+	w := cli.NewTable(s.Out, 0)
 	for _, x := range all.Counts {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", mail.Printable(x.Rate), mail.Printable(x.Key), describeRate(x))
 	}
@@ -80,19 +80,19 @@ func describeRate(x api.RateCount) string {
 }
 
 type rateResetCmd struct {
-	console.Target
+	cli.Target
 	Key  string `arg:"" help:"User name, email address, IP address or network, as shown by \"rate list\"."`
 	Rate string `help:"Reset only the counter of this rate limit. Default: all rate limits."`
 }
 
 // Run resets the rate limit counters for one key.
-func (c *rateResetCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *rateResetCmd) Run(ctx context.Context, s cli.Streams) error {
 	client, err := c.Dial()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	done, err := client.ResetRate(ctx, api.RateResetRequest{Rate: c.Rate, Key: c.Key, By: console.Whoami()})
+	done, err := client.ResetRate(ctx, api.RateResetRequest{Rate: c.Rate, Key: c.Key, By: cli.CurrentUser()})
 	if err == nil && done.Matched == 0 {
 		err = fmt.Errorf("no rate limit counters exist for %s; run quorumta rate list to see the current keys", mail.Printable(c.Key))
 	}
@@ -100,8 +100,8 @@ func (c *rateResetCmd) Run(ctx context.Context, s console.Streams) error {
 	if done.Changed > 0 {
 		text = fmt.Sprintf("%s: counters reset (%d)", mail.Printable(c.Key), done.Changed)
 	}
-	return console.PrintResult(s, c.JSON, done, text, err)
+	return cli.PrintResult(s, c.JSON, done, text, err)
 }
 
 // Validate rejects an empty --rate, which would reset all rate limits.
-func (*rateResetCmd) Validate(k *kong.Context) error { return console.RejectEmpty(k, "rate") }
+func (*rateResetCmd) Validate(k *kong.Context) error { return cli.RejectEmpty(k, "rate") }

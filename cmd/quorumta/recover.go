@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/config"
-	"quorumta/internal/system/keepalived"
-	"quorumta/internal/system/version"
-	"quorumta/node/founding/salvage"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/config"
+	"quorumta/internal/keepalived"
+	"quorumta/internal/version"
+	"quorumta/node/recovery"
 )
 
 // recoverCmd implements "quorumta recover", which turns a surviving node into a new single-node cluster.
@@ -26,7 +26,7 @@ type recoverCmd struct {
 
 // Run performs the recovery and prints what may have been lost. Without the confirmation flag, it only reports
 // what the node has stored.
-func (c *recoverCmd) Run(s console.Streams) error {
+func (c *recoverCmd) Run(s cli.Streams) error {
 	f, err := config.Load(c.Config, "")
 	if err != nil {
 		return err
@@ -35,17 +35,17 @@ func (c *recoverCmd) Run(s console.Streams) error {
 		if err := c.printStoredShards(s, f); err != nil {
 			return err
 		}
-		return console.UsageError{Text: "nothing was changed. Recovery can lose or duplicate mail, because this node's data may be out of date. " +
+		return cli.UsageError{Text: "nothing was changed. Recovery can lose or duplicate mail, because this node's data may be out of date. " +
 			"Restore quorum by restarting the other nodes if you can. If they are permanently lost, add --i-know-what-may-be-lost. " +
 			`You also need that flag if most nodes were rolled back: follow "VM snapshots and file-level backups" in docs/backup.md`}
 	}
-	var r *salvage.Recovered
+	var r *recovery.Recovered
 	if c.Ensure {
-		r, err = salvage.EarlierRecovery(f)
+		r, err = recovery.EarlierRecovery(f)
 	}
 	repeated := r != nil
 	if err == nil && !repeated {
-		r, err = salvage.Recover(f, salvage.Options{
+		r, err = recovery.Recover(f, recovery.Options{
 			Version: version.String(), Deliver: c.Deliver, SkipUnreadable: c.SkipUnreadable, IgnoreMissingKeys: c.IgnoreMissingKeys,
 			Progress: func(line string) { fmt.Fprintln(s.Err, line) },
 		})
@@ -54,25 +54,25 @@ func (c *recoverCmd) Run(s console.Streams) error {
 	case err != nil:
 		return err
 	case c.JSON:
-		return console.PrintJSON(s.Out, struct {
-			*salvage.Recovered
-			console.Effect
-		}{r, console.EffectIf(!repeated)})
+		return cli.PrintJSON(s.Out, struct {
+			*recovery.Recovered
+			cli.ChangeResult
+		}{r, cli.ResultIfChanged(!repeated)})
 	case repeated:
-		_, err = fmt.Fprintln(s.Out, console.Unchanged, r.Node, "has already been recovered as cluster", r.Cluster)
+		_, err = fmt.Fprintln(s.Out, cli.UnchangedPrefix, r.Node, "has already been recovered as cluster", r.Cluster)
 		return err
 	}
 	return c.printRecovered(s, f, r)
 }
 
 // printStoredShards prints the state of each shard on the surviving node without changing anything.
-func (c *recoverCmd) printStoredShards(s console.Streams, f *config.File) error {
-	r, err := salvage.Look(f)
+func (c *recoverCmd) printStoredShards(s cli.Streams, f *config.File) error {
+	r, err := recovery.Look(f)
 	if err != nil {
 		return err
 	}
 	if c.JSON {
-		return console.PrintJSON(s.Out, r)
+		return cli.PrintJSON(s.Out, r)
 	}
 	for _, sh := range r.Shards {
 		printShard(s, sh)
@@ -91,7 +91,7 @@ func (c *recoverCmd) printStoredShards(s console.Streams, f *config.File) error 
 }
 
 // printShard prints a shard's message count and the position at which its log ends.
-func printShard(s console.Streams, sh salvage.Shard) {
+func printShard(s cli.Streams, sh recovery.Shard) {
 	fmt.Fprintf(s.Out, "shard %d: %d queued messages, log ends at entry %d of term %d, last event %s\n",
 		sh.ID, sh.Messages, sh.Index, sh.Term, sh.Last.UTC().Format(time.RFC3339))
 	if sh.Condition != "" {
@@ -103,7 +103,7 @@ func printShard(s console.Streams, sh salvage.Shard) {
 const maxShownInDoubt = 20
 
 // printRecovered prints the result of a recovery, including possible data loss, and the next steps.
-func (c *recoverCmd) printRecovered(s console.Streams, f *config.File, r *salvage.Recovered) error {
+func (c *recoverCmd) printRecovered(s cli.Streams, f *config.File, r *recovery.Recovered) error {
 	w := s.Out
 	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.Was)
 	fmt.Fprintf(w, "the old data is in %s; keep it until quorumta queue import finds nothing more in it\n", r.Old)
@@ -120,7 +120,7 @@ func (c *recoverCmd) printRecovered(s console.Streams, f *config.File, r *salvag
 		}
 	}
 	fmt.Fprintln(w, "any mail or deliveries that the other nodes recorded after these entries are missing; if you still have their data directories, add their mail with quorumta queue import")
-	if slices.ContainsFunc(r.Shards, func(sh salvage.Shard) bool { return sh.Unreadable }) {
+	if slices.ContainsFunc(r.Shards, func(sh recovery.Shard) bool { return sh.Unreadable }) {
 		fmt.Fprintf(w, "MISSING: unreadable shards start empty; once the node runs, add their mail with quorumta queue import %s\n", r.Old)
 	}
 	if len(r.Absent) > 0 {

@@ -18,13 +18,12 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/cmd/quorumta/messages/tables"
-	"quorumta/internal/admin/alert"
-	"quorumta/internal/config"
-	"quorumta/internal/config/keydocs"
-	"quorumta/internal/config/schema"
-	"quorumta/internal/policy/providers"
+	"quorumta/admin/alert"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/cmd/quorumta/queuecmd"
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/policy/providers"
 )
 
 var update = flag.Bool("update", false, "regenerate docs/reference.md")
@@ -90,12 +89,12 @@ func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
 
 func writeWords(b *strings.Builder) {
 	b.WriteString("\n## Expression language\n\nConditions and expressions are written in CEL. See [Conditions and expressions](policy.md#conditions-and-expressions) for an introduction.\n")
-	fmt.Fprintf(b, "\n### Variables\n\n%s\n### Functions\n\n%s", keydocs.Variables, keydocs.Functions)
+	fmt.Fprintf(b, "\n### Variables\n\n%s\n### Functions\n\n%s", config.VariablesDoc, config.FunctionsDoc)
 }
 
 func writeCommands(t *testing.T, b *strings.Builder) {
 	t.Helper()
-	program, err := kong.New(new(cli), kong.Name("quorumta"), kong.Vars{"version": ""})
+	program, err := kong.New(new(rootCommand), kong.Name("quorumta"), kong.Vars{"version": ""})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +103,7 @@ func writeCommands(t *testing.T, b *strings.Builder) {
 		fmt.Fprintf(b, "| `%s` | %s |\n", c.Path(), cell(c.Help))
 	}
 	b.WriteString("\n### Exit statuses\n\n| Status | Meaning |\n| --- | --- |\n")
-	for _, s := range console.Statuses {
+	for _, s := range cli.ExitStatuses {
 		fmt.Fprintf(b, "| %d | %s |\n", s.Code, s.Means)
 	}
 	b.WriteString("\n[The sendmail command](sendmail.md#options-and-exit-statuses) uses the exit statuses of sysexits.h instead.\n")
@@ -118,7 +117,7 @@ func writeMetrics(t *testing.T, b *strings.Builder) {
 	var all []instrument
 	for _, root := range []string{"cluster", "delivery", "internal", "mail", "node", "queue", "smtp"} {
 		err := filepath.WalkDir(filepath.Join("../..", root), func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "internal/admin/alert") || strings.Contains(path, "view/tally") {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "admin/alert") || strings.Contains(path, "view/tally") {
 				return err
 			}
 			file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
@@ -229,7 +228,7 @@ func writeColumns(b *strings.Builder) {
 	b.WriteString("\n## Event columns\n\n`quorumta events --format` exports these columns. A column is null if it does not apply to an event. " +
 		"Times are in UTC with millisecond precision. Future versions may add columns but will not change existing ones.\n\n" +
 		"| Column | Type | Description |\n| --- | --- | --- |\n")
-	for _, c := range tables.Columns {
+	for _, c := range queuecmd.EventColumns {
 		fmt.Fprintf(b, "| `%s` | %s | %s |\n", c.Name, c.Type, c.Means)
 	}
 }

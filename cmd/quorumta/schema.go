@@ -3,15 +3,15 @@ package main
 import (
 	"fmt"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/config"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/config"
 )
 
 // schemaCmd implements "quorumta schema".
 type schemaCmd struct{}
 
 // Run prints the JSON Schema of the configuration file.
-func (schemaCmd) Run(s console.Streams) error {
+func (schemaCmd) Run(s cli.Streams) error {
 	text, err := config.Schema().JSON("quorumta configuration")
 	if err != nil {
 		return err

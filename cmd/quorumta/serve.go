@@ -7,8 +7,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/system/version"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/internal/version"
 	"quorumta/node"
 )
 
@@ -24,7 +24,7 @@ func (*serveCmd) Help() string {
 }
 
 // Run runs the node until SIGTERM has drained it.
-func (c *serveCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *serveCmd) Run(ctx context.Context, s cli.Streams) error {
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
@@ -35,7 +35,7 @@ func (c *serveCmd) Run(ctx context.Context, s console.Streams) error {
 	defer signal.Stop(broken)
 	err := node.Serve(ctx, c.Config, c.Node, version.String(), hup, s.Err)
 	if errors.Is(err, node.ErrPrinted) {
-		return console.ErrSaid
+		return cli.ErrReported
 	}
 	return err
 }

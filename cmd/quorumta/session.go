@@ -10,18 +10,18 @@ import (
 	"os"
 	"slices"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/cmd/quorumta/trial"
-	"quorumta/internal/config"
-	"quorumta/internal/config/value"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/cmd/quorumta/testcmd"
+	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/node"
-	"quorumta/node/dialogue"
+	"quorumta/node/testsession"
 )
 
 // testCmd holds the subcommands of "quorumta test".
 type testCmd struct {
-	trial.Commands `embed:""`
-	Session        sessionCmd `cmd:"" help:"Simulate an inbound SMTP session and show which policy rules match. No mail is sent or stored, and no port is opened." example:"quorumta test session --from 192.0.2.1 --tls --login ann commands.txt"`
+	testcmd.Commands `embed:""`
+	Session          sessionCmd `cmd:"" help:"Simulate an inbound SMTP session and show which policy rules match. No mail is sent or stored, and no port is opened." example:"quorumta test session --from 192.0.2.1 --tls --login ann commands.txt"`
 }
 
 // sessionCmd implements "quorumta test session", the equivalent of Exim's -bh.
@@ -38,10 +38,10 @@ type sessionCmd struct {
 
 // Run simulates an SMTP session with the client commands from the file or standard input, and prints the
 // transcript.
-func (c *sessionCmd) Run(ctx context.Context, out console.Streams) error {
+func (c *sessionCmd) Run(ctx context.Context, out cli.Streams) error {
 	addr, err := netip.ParseAddr(c.From)
 	if err != nil {
-		return console.UsageError{Text: "--from " + c.From + ": not a valid IP address"}
+		return cli.UsageError{Text: "--from " + c.From + ": not a valid IP address"}
 	}
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
@@ -53,7 +53,7 @@ func (c *sessionCmd) Run(ctx context.Context, out console.Streams) error {
 	at := 0
 	if c.Listener != "" {
 		if at = slices.IndexFunc(f.Listeners, func(l value.Listener) bool { return l.Name == c.Listener }); at < 0 {
-			return console.UsageError{Text: "--listener " + c.Listener + ": the configuration has no listener with this name"}
+			return cli.UsageError{Text: "--listener " + c.Listener + ": the configuration has no listener with this name"}
 		}
 	}
 	var in io.Reader = os.Stdin
@@ -65,9 +65,9 @@ func (c *sessionCmd) Run(ctx context.Context, out console.Streams) error {
 		defer file.Close()
 		in = file
 	}
-	s := node.Session{
+	s := node.TestSession{
 		File: f, Listener: &f.Listeners[at], Name: c.Name,
-		Client: dialogue.Client{Addr: addr, TLS: c.TLS, Login: c.Login, Written: c.File != ""},
+		Client: testsession.Client{Addr: addr, TLS: c.TLS, Login: c.Login, Written: c.File != ""},
 	}
 	return s.Play(ctx, bufio.NewReader(in), out.Out)
 }

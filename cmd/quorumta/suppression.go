@@ -8,10 +8,10 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
 	"quorumta/mail"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 )
 
 // suppressionCommands holds the subcommands of "quorumta suppression".
@@ -22,7 +22,7 @@ type suppressionCommands struct {
 
 // suppressionFlags selects suppressions. A suppression must match all of them.
 type suppressionFlags struct {
-	console.Target
+	cli.Target
 	Addresses []string `arg:"" optional:"" name:"address" help:"Select the suppressions of these addresses."`
 	App       string   `help:"Select the suppressions of this application." aliases:"application" placeholder:"NAME"`
 	Domain    string   `help:"Select the addresses in this domain."`
@@ -32,19 +32,19 @@ type suppressionFlags struct {
 
 // Validate rejects empty flags, which would select more than intended. kong calls it after parsing.
 func (*suppressionFlags) Validate(k *kong.Context) error {
-	return console.RejectEmpty(k, "app", "domain", "since", "until")
+	return cli.RejectEmpty(k, "app", "domain", "since", "until")
 }
 
 // parseFilter converts the flags into a filter.
 func (c *suppressionFlags) parseFilter() (api.SuppressionFilter, error) {
-	since, until, err := console.Between(c.Since, c.Until, time.Now())
+	since, until, err := cli.ParseTimeRange(c.Since, c.Until, time.Now())
 	return api.SuppressionFilter{App: c.App, Addresses: c.Addresses, Domain: c.Domain, Since: since, Until: until}, err
 }
 
 type suppressionListCmd struct{ suppressionFlags }
 
 // Run lists the selected suppressions.
-func (c *suppressionListCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *suppressionListCmd) Run(ctx context.Context, s cli.Streams) error {
 	filter, err := c.parseFilter()
 	if err != nil {
 		return err
@@ -63,8 +63,8 @@ func (c *suppressionListCmd) Run(ctx context.Context, s console.Streams) error {
 			}
 		}
 	}
-	return console.Query(ctx, &c.Target, s, list, func(all *api.Suppressions) error {
-		w := console.NewTable(s.Out, 0)
+	return cli.RunQuery(ctx, &c.Target, s, list, func(all *api.Suppressions) error {
+		w := cli.NewTable(s.Out, 0)
 		fmt.Fprintln(w, "APPLICATION\tADDRESS\tSINCE\tEXPIRES\tREASON")
 		for _, x := range all.Suppressions {
 			expires := "never"
@@ -85,27 +85,27 @@ type suppressionRemoveCmd struct {
 }
 
 // Run removes the selected suppressions.
-func (c *suppressionRemoveCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *suppressionRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 	filter, err := c.parseFilter()
 	if err != nil {
 		return err
 	}
 	if c.Since != "" && c.Until != "" {
-		if _, err := words.Parse(`since:"`+c.Since+`" until:"`+c.Until+`"`, time.Now()); err != nil {
-			return console.UsageError{Text: "--until: " + err.Error()}
+		if _, err := syntax.Parse(`since:"`+c.Since+`" until:"`+c.Until+`"`, time.Now()); err != nil {
+			return cli.UsageError{Text: "--until: " + err.Error()}
 		}
 	}
 	if filter.Empty() && !c.All {
-		return console.UsageError{Text: "no suppressions selected; give addresses, selection flags such as --app or --since, or --all"}
+		return cli.UsageError{Text: "no suppressions selected; give addresses, selection flags such as --app or --since, or --all"}
 	}
 	client, err := c.Dial()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	console.PrintSelection(s, "suppressions", describeSuppressionFilter(filter))
+	cli.PrintSelection(s, "suppressions", describeSuppressionFilter(filter))
 	done, err := client.RemoveSuppressions(ctx, api.SuppressionRemoveRequest{
-		SuppressionFilter: filter, All: c.All, DryRun: c.DryRun, By: console.Whoami(), Reason: c.Why,
+		SuppressionFilter: filter, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Why,
 	})
 	text := fmt.Sprintf("removed %d suppressions", done.Changed)
 	switch {
@@ -114,7 +114,7 @@ func (c *suppressionRemoveCmd) Run(ctx context.Context, s console.Streams) error
 	case c.DryRun:
 		text = fmt.Sprintf("would remove %d suppressions (dry run); quorumta suppression list takes the same selection flags", done.Changed)
 	}
-	return console.PrintResult(s, c.JSON, done, text, err)
+	return cli.PrintResult(s, c.JSON, done, text, err)
 }
 
 // describeSuppressionFilter returns how each part of a filter is interpreted.

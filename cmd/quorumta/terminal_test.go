@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/cli"
 )
 
 // Command output cannot contain terminal control characters.
@@ -17,7 +17,7 @@ func TestCommandOutputEscapesControlCharacters(t *testing.T) {
 		{"test", "expr", "\"x\u009b2J\u202ey\"", "--config", "no"},
 	} {
 		var out, errs bytes.Buffer
-		run(t.Context(), args, console.Streams{Out: &out, Err: &errs})
+		run(t.Context(), args, cli.Streams{Out: &out, Err: &errs})
 		if text := out.String() + errs.String(); strings.ContainsAny(text, "\u009b\u202e") || text == "" {
 			t.Errorf("%q printed %q, want output with the control characters escaped", args, text)
 		}

@@ -11,10 +11,10 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/system/transcript"
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
 	"quorumta/mail"
+	"quorumta/telemetry/transcript"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 
 // transcriptCmd is the command line of "quorumta transcript".
 type transcriptCmd struct {
-	console.Target
+	cli.Target
 	Client  string        `xor:"subject" placeholder:"ADDRESS" help:"Capture the sessions from this IP address or network."`
 	Login   string        `xor:"subject" placeholder:"NAME" help:"Capture the sessions of this user, including failed logins, or of this local account or API key."`
 	NextHop string        `xor:"subject" placeholder:"HOST" help:"Capture the sessions with this host name, *.DOMAIN or IP address, with an optional port. For LMTP over a socket, name the transport."`
@@ -42,7 +42,7 @@ func (c *transcriptCmd) selector() transcript.Selector {
 
 // Validate rejects a missing or invalid selection.
 func (c *transcriptCmd) Validate(k *kong.Context) error {
-	if err := console.RejectEmpty(k, "client", "login", "next-hop", "show", "stop"); err != nil {
+	if err := cli.RejectEmpty(k, "client", "login", "next-hop", "show", "stop"); err != nil {
 		return err
 	}
 	switch {
@@ -57,9 +57,9 @@ func (c *transcriptCmd) Validate(k *kong.Context) error {
 }
 
 // Run prints a transcript until its capture ends. Everything but the lines goes to standard error.
-func (c *transcriptCmd) Run(ctx context.Context, s console.Streams) error {
+func (c *transcriptCmd) Run(ctx context.Context, s cli.Streams) error {
 	if c.List {
-		return console.Query(ctx, &c.Target, s, (*api.Client).Captures, func(list *api.Captures) error { return printCaptures(s, list) })
+		return cli.RunQuery(ctx, &c.Target, s, (*api.Client).Captures, func(list *api.Captures) error { return printCaptures(s, list) })
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -103,12 +103,12 @@ func (c *transcriptCmd) open(ctx context.Context, client *api.Client) (*api.Tran
 	case c.Stop != "":
 		return client.StopCapture(ctx, api.TranscriptRequest{Capture: c.Stop})
 	}
-	return client.StartCapture(ctx, api.CaptureRequest{Selector: c.selector(), LifeSeconds: int(c.For.Seconds()), By: console.Whoami()})
+	return client.StartCapture(ctx, api.CaptureRequest{Selector: c.selector(), LifeSeconds: int(c.For.Seconds()), By: cli.CurrentUser()})
 }
 
 // transcriptPrinter prints the successive parts of a transcript.
 type transcriptPrinter struct {
-	console.Streams
+	cli.Streams
 	asJSON bool
 	// next requests the lines that have not been printed.
 	next   api.TranscriptRequest
@@ -162,7 +162,7 @@ func (p *transcriptPrinter) print(t *api.Transcript) error {
 }
 
 // printCaptures prints a table of captures.
-func printCaptures(s console.Streams, list *api.Captures) error {
+func printCaptures(s cli.Streams, list *api.Captures) error {
 	for _, reason := range list.Missing {
 		fmt.Fprintln(s.Err, "the list may be incomplete:", mail.Printable(reason))
 	}

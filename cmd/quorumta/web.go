@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 
-	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
 )
 
 // webCmd implements "quorumta web", which prints a login link for the web UI.
 type webCmd struct {
-	console.Target
+	cli.Target
 }
 
 // Help implements kong.HelpProvider.
@@ -19,8 +19,8 @@ func (*webCmd) Help() string {
 }
 
 // Run requests a login link for the web UI and prints it.
-func (c *webCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Query(ctx, &c.Target, s, (*api.Client).WebLink, func(l *api.WebLink) error {
+func (c *webCmd) Run(ctx context.Context, s cli.Streams) error {
+	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).WebLink, func(l *api.WebLink) error {
 		_, err := fmt.Fprintln(s.Out, l.URL)
 		return err
 	})

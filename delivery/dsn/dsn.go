@@ -10,8 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/mimeparts"
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/queue/event"
@@ -82,7 +81,7 @@ type Builder struct {
 	// Postmaster is the contact address in the text (default postmaster@hostname) and the recipient of double
 	// bounces.
 	Postmaster mail.Address
-	// MaxBody is the size of the largest message that is returned in full, capped at half of event.MaxPart. 0
+	// MaxBody is the size of the largest message that is returned in full, capped at half of event.MaxPartBytes. 0
 	// means 50 KB.
 	MaxBody int64
 	// Return applies if the sender gave no RET parameter. The default is headers only.
@@ -158,7 +157,7 @@ var errTooLarge = errors.New("the delivery status notification is too large beca
 // the message is itself a double bounce.
 func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []Status, content io.Reader) (written *event.Accepted, err error) {
 	defer func() {
-		if panicErr := panics.Report(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); panicErr != nil {
+		if panicErr := goroutine.ReportPanic(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); panicErr != nil {
 			written = nil
 			err = panicErr
 		}
@@ -296,12 +295,12 @@ func (r *report) encodeAddress(a mail.Address) mail.Address {
 // omits the returned content.
 func (r *report) renderToFit() ([]byte, error) {
 	for _, d := range details {
-		if text := r.render(d); len(text) <= event.MaxPart {
+		if text := r.render(d); len(text) <= event.MaxPartBytes {
 			return text, nil
 		}
 	}
 	r.returned = returned{}
-	if text := r.render(details[len(details)-1]); len(text) <= event.MaxPart {
+	if text := r.render(details[len(details)-1]); len(text) <= event.MaxPartBytes {
 		return text, nil
 	}
 	return nil, errTooLarge
@@ -312,7 +311,7 @@ func (r *report) render(d detail) []byte {
 	w := &writer{ascii: !r.utf8}
 	text := r.humanReadablePart(d)
 	status := r.statusPart(d)
-	parts := mimeparts.Writer{Out: &w.Buffer, Boundary: r.boundary(text, status)}
+	parts := mail.MultipartWriter{Out: &w.Buffer, Boundary: r.boundary(text, status)}
 	w.field("Date", r.now.UTC().Format(dateFormat))
 	w.field("From", "Mail Delivery System <"+r.Author().String()+">")
 	w.field("To", "<"+r.encodeAddress(r.to).String()+">")

@@ -20,7 +20,6 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -59,7 +58,7 @@ func testMessage(rcpts ...mail.Recipient) *state.Message {
 		Size:     int64(len(content)),
 	}
 	for _, r := range rcpts {
-		m.Recipients = append(m.Recipients, roster.Recipient{Recipient: r})
+		m.Recipients = append(m.Recipients, state.Recipient{Recipient: r})
 	}
 	return m
 }
@@ -112,7 +111,7 @@ func parse(t *testing.T, text []byte) parsed {
 func check(t *testing.T, got *event.Accepted) parsed {
 	t.Helper()
 	text := got.Content
-	if len(text) > event.MaxPart || int64(len(text)) != got.Size {
+	if len(text) > event.MaxPartBytes || int64(len(text)) != got.Size {
 		t.Errorf("DSN has %d bytes and Size %d, want them equal and at most event.MaxPart", len(text), got.Size)
 	}
 	if bytes.Contains(bytes.ReplaceAll(text, []byte("\r\n"), nil), []byte("\n")) ||

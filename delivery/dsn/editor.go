@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/rewrite"
 	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
 	"quorumta/queue/state"
 )
 
@@ -19,7 +19,7 @@ type Editor struct {
 	Edits    rewrite.Edits
 	Rewrites rewrite.Rules
 	// Facts returns the policy variables for recipient n of a message.
-	Facts func(m *state.Message, n uint32) *policy.Facts
+	Facts func(m *state.Message, n uint32) *policy.Input
 }
 
 // maxEditedHeader is the size of the largest header that can be edited.
@@ -37,7 +37,7 @@ func (r *report) edited(content io.Reader, n int) (io.Reader, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("cannot read the message: %w", err)
 	}
-	rest := bufio.NewReader(header.Edited(stored, r.m.Accepted.Header))
+	rest := bufio.NewReader(header.ApplyEdits(stored, r.m.Accepted.Header))
 	h, err := header.Read(rest, maxEditedHeader)
 	if err == nil {
 		h, err = r.editHeader(h, n)

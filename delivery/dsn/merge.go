@@ -15,12 +15,11 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // maxMerged limits the recipients of a merged DSN, so that it fits into one event.
@@ -42,7 +41,7 @@ func (a Action) kind() Kind {
 // first DSN cannot be parsed.
 func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (joint *event.Accepted, n int, err error) {
 	defer func() {
-		if panicErr := panics.Report(b.log(), "merging the DSNs for "+string(original.ID), recover()); panicErr != nil {
+		if panicErr := goroutine.ReportPanic(b.log(), "merging the DSNs for "+string(original.ID), recover()); panicErr != nil {
 			joint = nil
 			n = 0
 			err = panicErr
@@ -77,7 +76,7 @@ func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, 
 func (r *report) merge(t parsedDSN) {
 	for i, s := range t.rcpts {
 		s.N = len(r.m.Recipients)
-		r.m.Recipients = append(r.m.Recipients, roster.Recipient{Recipient: t.to[i]})
+		r.m.Recipients = append(r.m.Recipients, state.Recipient{Recipient: t.to[i]})
 		r.rcpts = append(r.rcpts, s)
 	}
 	if len(r.returned.text) == 0 || (t.returned.whole && !r.returned.whole) {

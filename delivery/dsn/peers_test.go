@@ -6,8 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/nexthop"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp/smtptest"
@@ -17,14 +16,14 @@ import (
 const refusal = "5.1.1 <nobody@far.example>: no such user here"
 
 // rejectingHop returns a next hop that rejects nobody@far.example.
-func rejectingHop() *nexthop.Server {
-	return &nexthop.Server{OnRcpt: nexthop.RejectPrefix("nobody@far.example", "550 "+refusal)}
+func rejectingHop() *smtptest.NextHop {
+	return &smtptest.NextHop{OnRcpt: smtptest.RejectPrefix("nobody@far.example", "550 "+refusal)}
 }
 
 const wanted = "From: <s@corp.example>\r\nTo: <nobody@far.example>\r\nSubject: Invoice 7\r\nMessage-ID: <1@corp.example>\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\nHello\r\n"
 
 // bounced submits an undeliverable message to server and returns its parsed DSN.
-func bounced(t *testing.T, server *smtptest.Server, hop *nexthop.Server) reading {
+func bounced(t *testing.T, server *smtptest.ExternalServer, hop *smtptest.NextHop) reading {
 	t.Helper()
 	c, err := smtp.Dial(server.Address)
 	if err != nil {
@@ -75,13 +74,13 @@ func ourDSN(t *testing.T, host string) reading {
 // Our DSN must have the same fields as a real server's DSN for the same rejection.
 func TestDSNMatchesPostfix(t *testing.T) {
 	hop := rejectingHop()
-	theirs := bounced(t, smtptest.Postfix(t, hop.Start(t)), hop)
+	theirs := bounced(t, smtptest.StartPostfix(t, hop.Start(t)), hop)
 	compare(t, theirs, ourDSN(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{"status": true, "diagnostic-code": true})
 }
 
 func TestDSNMatchesExim(t *testing.T) {
 	hop := rejectingHop()
-	theirs := bounced(t, smtptest.Exim(t, hop.Start(t)), hop)
+	theirs := bounced(t, smtptest.StartExim(t, hop.Start(t)), hop)
 	// Exim reports status 5.0.0 regardless of the reply.
 	compare(t, theirs, ourDSN(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{})
 }

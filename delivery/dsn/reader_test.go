@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // reading is a DSN as parsed by testdata/read.py.
@@ -28,7 +28,7 @@ type reading struct {
 // readBy parses a DSN with Python's email library and checks it against the grammar of RFC 3464.
 func readBy(t *testing.T, text []byte) reading {
 	t.Helper()
-	python := testenv.Python(t, "python3", "email")
+	python := testenv.RequirePython(t, "python3", "email")
 	cmd := exec.Command(python, filepath.Join("testdata", "read.py"))
 	var complaint bytes.Buffer
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &complaint

@@ -53,7 +53,7 @@ func (r *report) readReturned(content io.Reader) (returned, error) {
 	if limit <= 0 {
 		limit = defaultMaxBody
 	}
-	limit = min(limit, event.MaxPart/2)
+	limit = min(limit, event.MaxPartBytes/2)
 	ret := r.m.Accepted.Envelope.Return
 	if ret == mail.ReturnUnset {
 		ret = r.Return

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
 	"quorumta/queue/state"
 )
 
@@ -31,7 +31,7 @@ func TestEditorChangesTheReturnedHeader(t *testing.T) {
 	agent, _ := rewrite.ParsePattern("/^User-Agent:/")
 	subject, _ := rewrite.ParsePattern("/^Subject:/")
 	b := builder()
-	b.Editor = &Editor{Facts: func(*state.Message, uint32) *policy.Facts { return &policy.Facts{} }, Edits: rewrite.Edits{
+	b.Editor = &Editor{Facts: func(*state.Message, uint32) *policy.Input { return &policy.Input{} }, Edits: rewrite.Edits{
 		{Match: []rewrite.Pattern{agent}, Do: rewrite.Remove},
 		{Match: []rewrite.Pattern{subject}, Do: rewrite.Remove, Transports: []string{"smtp"}},
 	}}

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"strings"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/state"
 )
 
@@ -86,14 +86,14 @@ func (r *report) notifyRequested(s Status) bool {
 }
 
 // policyVariables returns the policy variables for evaluating DSN rules on a recipient.
-func (r *report) policyVariables(s Status) *policy.ReportFacts {
+func (r *report) policyVariables(s Status) *policy.ReportInput {
 	a := &r.m.Accepted
 	ip, err := netip.ParseAddr(a.Client.IP)
 	if err != nil {
 		ip = netip.Addr{} // locally generated DSNs have no client
 	}
-	return &policy.ReportFacts{
-		Facts: policy.Facts{
+	return &policy.ReportInput{
+		Input: policy.Input{
 			ClientIP: ip, ClientName: a.Client.Name, Helo: a.Client.Helo, Login: a.Client.Login, Listener: a.Client.Listener,
 			Sender: a.Envelope.From, Rcpt: r.m.Recipients[s.N].Address, Size: a.Size,
 		},

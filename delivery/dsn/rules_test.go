@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

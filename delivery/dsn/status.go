@@ -76,7 +76,7 @@ func (r *report) originalRecipient(orcpt string) string {
 		return ""
 	}
 	if !r.utf8 && !isASCII([]byte(address)) {
-		return "utf-8; " + mail.UTF8XText(address)
+		return "utf-8; " + mail.EncodeUTF8XText(address)
 	}
 	return kind + "; " + address
 }

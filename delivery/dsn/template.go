@@ -13,7 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"quorumta/internal/system/textfile"
+	"quorumta/internal/textfile"
 )
 
 // builtinTemplates holds the default DSN templates, in one directory per

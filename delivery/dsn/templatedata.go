@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"quorumta/delivery/transport"
-	"quorumta/mail/encoded"
+	"quorumta/mail/header"
 )
 
 // templateData is the data available to a DSN template. Every string is sanitized: a single line without control
@@ -91,7 +91,7 @@ func (r *report) postmaster() string {
 
 // decodeField decodes the RFC 2047 encoded words in a header value and sanitizes the result.
 func decodeField(field string) string {
-	return sanitize(encoded.Words(field), false, 256)
+	return sanitize(header.DecodeWords(field), false, 256)
 }
 
 // wrap splits text at spaces into lines of at most width bytes. A longer word gets a line of its own.

@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"quorumta/internal/system/mimeparts"
+	"quorumta/mail"
 )
 
 // dateFormat is that of RFC 5322, section 3.3.
@@ -57,7 +57,7 @@ func (w *writer) field(name, value string) {
 
 // part writes one MIME part. Non-ASCII plain text is encoded as quoted-printable. Other non-ASCII parts
 // (returned content, and the status part of RFC 6533) stay 8-bit, so the DSN then requires 8BITMIME.
-func (w *writer) part(parts mimeparts.Writer, contentType, description string, content []byte) {
+func (w *writer) part(parts mail.MultipartWriter, contentType, description string, content []byte) {
 	fields := []string{"Content-Description: " + description}
 	if !isASCII(content) {
 		if strings.HasPrefix(contentType, "text/plain") {

@@ -1,41 +1,41 @@
 package egress
 
-// Convert configures the handling of messages with 8-bit content or overlong lines.
-type Convert struct {
-	EightBit  EightBit
-	LongLines Lines
+// Conversion configures the handling of messages with 8-bit content or overlong lines.
+type Conversion struct {
+	EightBit  EightBitPolicy
+	LongLines LongLinesPolicy
 }
 
-// EightBit is the policy for sending 8-bit content to a server without 8BITMIME (RFC 6152, section 3).
-type EightBit string
+// EightBitPolicy is the policy for sending 8-bit content to a server without 8BITMIME (RFC 6152, section 3).
+type EightBitPolicy string
 
 // The EightBit policies. The default, "", is EightBitConvert.
 const (
 	// EightBitConvert converts the message to 7-bit, and fails it if that is impossible, as for signed parts.
-	EightBitConvert EightBit = "convert"
+	EightBitConvert EightBitPolicy = "convert"
 	// EightBitTry converts the message if possible, and otherwise sends it unchanged.
-	EightBitTry EightBit = "try"
+	EightBitTry EightBitPolicy = "try"
 	// EightBitLeave sends the message unchanged.
-	EightBitLeave EightBit = "leave"
+	EightBitLeave EightBitPolicy = "leave"
 	// EightBitRefuse fails the message.
-	EightBitRefuse EightBit = "refuse"
+	EightBitRefuse EightBitPolicy = "refuse"
 )
 
-// Lines is the policy for lines longer than 998 octets (RFC 5321, section 4.5.3.1.6).
-type Lines string
+// LongLinesPolicy is the policy for lines longer than 998 octets (RFC 5321, section 4.5.3.1.6).
+type LongLinesPolicy string
 
-// The Lines policies. The default, "", is LinesRepair for unsigned mail from trusted clients, and otherwise
+// The LongLinesPolicy policies. The default, "", is LinesRepair for unsigned mail from trusted clients, and otherwise
 // LinesLeave.
 const (
-	LinesLeave  Lines = "leave"
-	LinesRepair Lines = "repair"
-	LinesRefuse Lines = "refuse"
+	LinesLeave  LongLinesPolicy = "leave"
+	LinesRepair LongLinesPolicy = "repair"
+	LinesRefuse LongLinesPolicy = "refuse"
 )
 
 // Conversion returns the conversion settings, or the defaults if cfg is nil.
-func (cfg *Config) Conversion() Convert {
+func (cfg *Config) Conversion() Conversion {
 	if cfg == nil {
-		return Convert{}
+		return Conversion{}
 	}
 	return cfg.Convert
 }

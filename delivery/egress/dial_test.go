@@ -16,7 +16,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // system is a plain TCP Dialer.
@@ -98,7 +98,7 @@ func TestDialUsesSourceAddress(t *testing.T) {
 // run starts a program from a Debian package, waits until it listens, and kills it when the test ends.
 func run(t *testing.T, listens netip.AddrPort, pkg, program string, args ...string) {
 	t.Helper()
-	path := testenv.Program(t, pkg, program)
+	path := testenv.RequireProgram(t, pkg, program)
 	cmd := exec.Command(path, args...)
 	out := &strings.Builder{}
 	cmd.Stdout, cmd.Stderr = out, out
@@ -139,13 +139,13 @@ func file(t *testing.T, name, content string) string {
 
 // TestDialThroughMicrosocks covers authentication and failover from a dead server.
 func TestDialThroughMicrosocks(t *testing.T) {
-	server := testenv.Address(t)
+	server := testenv.ReserveAddress(t)
 	run(t, server, "microsocks", "microsocks", "-i", "127.0.0.1", "-p", fmt.Sprint(server.Port()), "-u", "me", "-P", "geheim", "-b", "127.0.0.5")
 	to := host(t, "tcp4", "127.0.0.1:0", false)
 	password := file(t, "password", "geheim\n")
 	good := Socks{Server: server, User: "me", PasswordFile: password}
 	checkSource(t, &Config{Settings: &Settings{Socks: []Socks{good}}}, to, "127.0.0.5")
-	dead := Socks{Server: testenv.Address(t), Weight: 1000}
+	dead := Socks{Server: testenv.ReserveAddress(t), Weight: 1000}
 	checkSource(t, &Config{Settings: &Settings{Socks: []Socks{dead, good}}}, to, "127.0.0.5")
 	for want, s := range map[string]Socks{
 		"authentication method":    {Server: server},
@@ -157,7 +157,7 @@ func TestDialThroughMicrosocks(t *testing.T) {
 			t.Errorf("Dial() = %v, want an error containing %q", err, want)
 		}
 	}
-	if _, err := observedSource(t, &Config{Settings: &Settings{Socks: []Socks{good}}}, testenv.Address(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
+	if _, err := observedSource(t, &Config{Settings: &Settings{Socks: []Socks{good}}}, testenv.ReserveAddress(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
 		t.Errorf("Dial() to a closed port = %v, want an error naming the SOCKS server", err)
 	}
 }
@@ -175,7 +175,7 @@ socks pass { from: 127.0.0.0/8 to: 0.0.0.0/0 }
 
 // TestDialThroughDante covers a SOCKS server with access rules, reached from a source address.
 func TestDialThroughDante(t *testing.T) {
-	server, forbidden := testenv.Address(t), host(t, "tcp4", "127.0.0.1:0", false)
+	server, forbidden := testenv.ReserveAddress(t), host(t, "tcp4", "127.0.0.1:0", false)
 	run(t, server, "dante-server", "danted", "-f", file(t, "danted.conf", fmt.Sprintf(danteConf, server.Port(), forbidden.Port())))
 	w := &Config{Settings: &Settings{Socks: []Socks{{Server: server}}}, From4: addr("127.0.0.8")}
 	checkSource(t, w, host(t, "tcp4", "127.0.0.1:0", false), "127.0.0.1")
@@ -201,7 +201,7 @@ listen out
 // HAProxy acts both as a host that reads our header, and as a proxy that connects to the host named in it.
 func TestProxyProtocolWithHAProxy(t *testing.T) {
 	to := host(t, "tcp4", "127.0.0.1:0", true)
-	in, out := testenv.Address(t), testenv.Address(t)
+	in, out := testenv.ReserveAddress(t), testenv.ReserveAddress(t)
 	run(t, in, "haproxy", "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(haproxyConf, in.Port(), to.Port(), out.Port())))
 	for version := 1; version <= 2; version++ {
 		host := &Config{Settings: &Settings{Proxy: Proxy{Version: version}}, From4: addr("127.0.0.6")}

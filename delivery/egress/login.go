@@ -7,9 +7,9 @@ import (
 	"os"
 	"strings"
 
-	"quorumta/delivery/smtpc/sasl"
-	"quorumta/internal/policy"
-	"quorumta/internal/system/textfile"
+	"quorumta/internal/textfile"
+	"quorumta/policy"
+	"quorumta/security/sasl"
 )
 
 // Login holds the credentials for SMTP AUTH at a next hop.
@@ -29,7 +29,7 @@ type Login struct {
 	// Mechanisms lists the allowed SASL mechanisms in order of preference; nil allows all that apply.
 	Mechanisms []string
 	// Over is the connection security required for sending the credentials.
-	Over Trust
+	Over ConnectionSecurity
 	// Optional sends mail unauthenticated if the server offers no AUTH or Over is not satisfied.
 	Optional bool
 	// PerHost evaluates the transport's logins separately for each host, with only that host in the policy
@@ -52,17 +52,17 @@ func (l *Login) withoutExpressions() *Login {
 	return &plain
 }
 
-// Trust is a level of connection security.
-type Trust string
+// ConnectionSecurity is a level of connection security.
+type ConnectionSecurity string
 
 // The levels that Login.Over can require.
 const (
 	// OverVerified requires TLS with a verified server certificate.
-	OverVerified Trust = "verified"
+	OverVerified ConnectionSecurity = "verified"
 	// OverTLS requires TLS, but does not authenticate the server.
-	OverTLS Trust = "tls"
+	OverTLS ConnectionSecurity = "tls"
 	// OverClear allows sending credentials unencrypted.
-	OverClear Trust = "clear"
+	OverClear ConnectionSecurity = "clear"
 )
 
 // Reasons for not attempting authentication.

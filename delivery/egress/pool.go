@@ -10,8 +10,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"quorumta/delivery/warmup"
-	"quorumta/internal/system/hostpattern"
+	"quorumta/delivery/limit"
+	"quorumta/internal/netutil"
 	"quorumta/mail"
 )
 
@@ -33,7 +33,7 @@ type Address struct {
 	// Nodes lists the nodes that may use the address; nil means any node that has it on an interface.
 	Nodes []string
 	// WarmUp is the schedule of daily volumes for a new address, or nil.
-	WarmUp *warmup.Plan
+	WarmUp *limit.WarmUpPlan
 }
 
 // ID identifies the address in shared state. It is the lowest IP address, so it survives renaming, or Name if
@@ -59,7 +59,7 @@ type Choice struct {
 	Paused func(egressKey string) bool
 	// Hosts lists the destination's hosts, for logins that name theirs. If it is nil, only the host names in
 	// the policy variables are known.
-	Hosts []hostpattern.Host
+	Hosts []netutil.Host
 	// Unlisted is set if the configuration does not route mail to the hosts. Only logins that name them apply.
 	Unlisted bool
 	// MX is set if the hosts come from the DNS records of the recipient's domain.

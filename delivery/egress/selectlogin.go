@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/system/hostpattern"
+	"quorumta/internal/netutil"
+	"quorumta/policy"
 )
 
 // hostPort identifies a server.
@@ -23,19 +23,19 @@ var errMixedTokens = errors.New("the hosts of one router cannot use OAuth togeth
 
 // selectLogins sets the logins of cfg for the hosts and extends cfg.Key. If all hosts use the same login, the key
 // omits the host names, so that the destination stays the same when its hosts change.
-func (s *Settings) selectLogins(cfg *Config, f *policy.Facts, c *Choice) error {
+func (s *Settings) selectLogins(cfg *Config, f *policy.Input, c *Choice) error {
 	hosts := c.Hosts
 	cfg.withholdsLogin = slices.ContainsFunc(s.Logins, c.withholds)
 	perHost := slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost })
 	if !slices.ContainsFunc(s.Logins, func(l Login) bool { return len(l.Hosts) > 0 }) && (!perHost || len(f.Hosts) < 2) {
-		login, key, err := s.matchLogin(f, hostpattern.Host{}, c)
+		login, key, err := s.matchLogin(f, netutil.Host{}, c)
 		cfg.Login = login
 		cfg.Key += key
 		return err
 	}
 	if hosts == nil {
 		for _, name := range f.Hosts {
-			hosts = append(hosts, hostpattern.Host{Name: name})
+			hosts = append(hosts, netutil.Host{Name: name})
 		}
 	}
 	cfg.byHost = map[hostPort]*Login{}
@@ -83,9 +83,9 @@ func joinLoginKeys(keys map[hostPort]string) (joined string) {
 
 // matchLogin returns the first login that applies to f at host h, and its contribution to Config.Key. The login is
 // nil if no authentication applies.
-func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host, c *Choice) (*Login, string, error) {
+func (s *Settings) matchLogin(f *policy.Input, h netutil.Host, c *Choice) (*Login, string, error) {
 	for i := range s.Logins {
-		if own := s.Logins[i].Hosts; ((len(own) > 0 || c.Unlisted) && !hostpattern.Match(own, h)) || c.withholds(s.Logins[i]) {
+		if own := s.Logins[i].Hosts; ((len(own) > 0 || c.Unlisted) && !netutil.MatchHost(own, h)) || c.withholds(s.Logins[i]) {
 			continue
 		}
 		takes, err := s.Logins[i].If.Eval(f)
@@ -107,7 +107,7 @@ func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host, c *Choice) (*
 // withholds reports whether a login that names no hosts must not be sent, because the publisher of MX records has chosen
 // the hosts. A smarthost that a router names as "domain/mx" is the operator's choice.
 func (c *Choice) withholds(l Login) bool {
-	isComputedMX := func(h hostpattern.Host) bool { return h.Template != "" && strings.HasSuffix(h.Alias, "/mx") }
+	isComputedMX := func(h netutil.Host) bool { return h.Template != "" && strings.HasSuffix(h.Alias, "/mx") }
 	return len(l.Hosts) == 0 && !l.ByHost && (c.MX || (l.Fixed && slices.ContainsFunc(c.Hosts, isComputedMX)))
 }
 

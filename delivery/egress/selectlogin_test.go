@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/system/hostpattern"
+	"quorumta/internal/netutil"
 )
 
 func TestCredentialsGoOnlyToTheirHosts(t *testing.T) {
 	s := Settings{Logins: []Login{{Hosts: []string{"smtp.isp.example:587"}, User: "isp"}, {Hosts: []string{"*.partner.example"}, User: "partner"}}}
-	hosts := []hostpattern.Host{{Name: "fallback.example", Port: 587}, {Name: "smtp.isp.example", Port: 587}, {Name: "smtp.isp.example", Port: 25}, {Name: "mx.partner.example", Port: 25}}
+	hosts := []netutil.Host{{Name: "fallback.example", Port: 587}, {Name: "smtp.isp.example", Port: 587}, {Name: "smtp.isp.example", Port: 25}, {Name: "mx.partner.example", Port: 25}}
 	want := []string{"", "isp", "", "partner"}
 	together, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: hosts})
 	if err != nil {
@@ -35,7 +35,7 @@ func TestCredentialsGoOnlyToTheirHosts(t *testing.T) {
 
 func TestAccessTokenIsNotSharedBetweenHosts(t *testing.T) {
 	s := Settings{Logins: []Login{{Hosts: []string{"a.example"}, User: "a", OAuth: "a"}, {Hosts: []string{"b.example"}, User: "b"}}}
-	_, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: []hostpattern.Host{{Name: "a.example"}, {Name: "b.example"}}})
+	_, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: []netutil.Host{{Name: "a.example"}, {Name: "b.example"}}})
 	if !errors.Is(err, errMixedTokens) {
 		t.Errorf("Evaluate() = %v, want errMixedTokens", err)
 	}
@@ -58,7 +58,7 @@ func TestUnlistedHostGetsOnlyCredentialsThatNameIt(t *testing.T) {
 	for _, logins := range [][]Login{{{User: "any"}}, {{User: "any"}, named}} {
 		for _, host := range []string{"standby.example", "other.example"} {
 			s := Settings{Logins: logins}
-			cfg, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: []hostpattern.Host{{Name: host, Port: 25}}, Unlisted: true})
+			cfg, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: []netutil.Host{{Name: host, Port: 25}}, Unlisted: true})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -71,9 +71,9 @@ func TestUnlistedHostGetsOnlyCredentialsThatNameIt(t *testing.T) {
 }
 
 func TestMXHostGetsOnlyCredentialsThatAreTiedToIt(t *testing.T) {
-	mx := Choice{MX: true, Hosts: []hostpattern.Host{{Name: "mx.partner.example"}}}
-	smarthost := Choice{Hosts: []hostpattern.Host{{Name: "mx.partner.example", Alias: "partner.example/mx"}}}
-	computed := Choice{Hosts: []hostpattern.Host{{Name: "mx.partner.example", Alias: "partner.example/mx", Template: "${rcpt.domain}/mx"}}}
+	mx := Choice{MX: true, Hosts: []netutil.Host{{Name: "mx.partner.example"}}}
+	smarthost := Choice{Hosts: []netutil.Host{{Name: "mx.partner.example", Alias: "partner.example/mx"}}}
+	computed := Choice{Hosts: []netutil.Host{{Name: "mx.partner.example", Alias: "partner.example/mx", Template: "${rcpt.domain}/mx"}}}
 	for _, c := range []struct {
 		login  Login
 		choice Choice

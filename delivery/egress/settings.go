@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // Settings are the egress settings of a transport. The zero value uses the system defaults.
@@ -33,7 +33,7 @@ type Settings struct {
 	// Connect is the connection timeout; 0 means the destination's default.
 	Connect time.Duration
 	Limits  Limits
-	Convert Convert
+	Convert Conversion
 	// Silent disables TCP keep-alive.
 	Silent bool
 	// Node is this node's name, as used in Address.Nodes. Local reports whether the node has an IP address;
@@ -103,7 +103,7 @@ var ErrNoAddress = errors.New("no source IP address is available for the outboun
 
 // Evaluate evaluates the settings for a recipient. The choice of pool address is a hash of the message ID, so every
 // attempt uses the same source address while it is available, which greylisting servers require.
-func (s *Settings) Evaluate(f *policy.Facts, id mail.MessageID, c Choice) (*Config, error) {
+func (s *Settings) Evaluate(f *policy.Input, id mail.MessageID, c Choice) (*Config, error) {
 	cfg := &Config{Settings: s}
 	if c.Pool == "" || s.selectFromPool(cfg, c.Pool, id, c) != nil {
 		if err := s.selectSource(cfg, f, id, c); err != nil {
@@ -129,7 +129,7 @@ func (s *Settings) Evaluate(f *policy.Facts, id mail.MessageID, c Choice) (*Conf
 
 // selectSource sets the source addresses of cfg from the Pool expression or, failing that, the Source
 // expression.
-func (s *Settings) selectSource(cfg *Config, f *policy.Facts, id mail.MessageID, c Choice) error {
+func (s *Settings) selectSource(cfg *Config, f *policy.Input, id mail.MessageID, c Choice) error {
 	name, err := s.Pool.Eval(f)
 	if err != nil {
 		return fmt.Errorf("cannot select the source address pool: %w", err)

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 func text(t *testing.T, expr string) *policy.Text {
@@ -42,8 +42,8 @@ func condition(t *testing.T, expr string) *policy.Condition {
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-func from(domain string) *policy.Facts {
-	return &policy.Facts{Sender: mail.Address{Local: "me", Domain: domain}, Rcpt: mail.Address{Local: "you", Domain: "them.example"}}
+func from(domain string) *policy.Input {
+	return &policy.Input{Sender: mail.Address{Local: "me", Domain: domain}, Rcpt: mail.Address{Local: "you", Domain: "them.example"}}
 }
 
 func TestWayEvaluatesSettings(t *testing.T) {
@@ -196,7 +196,7 @@ func TestReadSecret(t *testing.T) {
 }
 
 func TestLoginRequiresConfiguredSecurity(t *testing.T) {
-	for over, may := range map[Trust]string{"": "verified", OverVerified: "verified", OverTLS: "tls verified", OverClear: "clear tls verified"} {
+	for over, may := range map[ConnectionSecurity]string{"": "verified", OverVerified: "verified", OverTLS: "tls verified", OverClear: "clear tls verified"} {
 		l := Login{Over: over}
 		var got []string
 		for _, c := range []struct {

@@ -49,13 +49,13 @@ const (
 	socksIPv4     = 1
 	socksName     = 3
 	socksIPv6     = 4
-	socksOpen     = 0
+	socksNoAuth   = 0
 	socksPassword = 2
 )
 
 // connect performs the SOCKS5 handshake on nc and requests a connection to the given address.
 func (s *Socks) connect(nc net.Conn, to netip.AddrPort) error {
-	method := byte(socksOpen)
+	method := byte(socksNoAuth)
 	if s.User != "" {
 		method = socksPassword
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
 // LoginTemplates holds the expressions that yield a user and password for each recipient. It must not be copied.
@@ -35,7 +35,7 @@ var errNoPassword = errors.New("no password is configured")
 
 // resolve evaluates Texts for a recipient and returns the resulting login, or nil if the user is empty. The
 // second result is a suffix for the destination key that separates different passwords of the same user.
-func (l *Login) resolve(f *policy.Facts) (login *Login, keySuffix string, err error) {
+func (l *Login) resolve(f *policy.Input) (login *Login, keySuffix string, err error) {
 	if l.Texts == nil {
 		return l, "", nil
 	}

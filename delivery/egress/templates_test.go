@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // Each user and password gets its own key, and no key contains a password.

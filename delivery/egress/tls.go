@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/system/textfile"
-	"quorumta/internal/system/validity"
+	"quorumta/internal/textfile"
+	"quorumta/internal/tlsutil"
 )
 
 // TLS holds a transport's client-side TLS settings. The files are read for every session, so renewing them
@@ -65,7 +65,7 @@ func (t *TLS) clientCertificate() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the client certificate: %w", err)
 	}
-	if err := validity.Check(cert.Leaf, time.Now()); err != nil {
+	if err := tlsutil.CheckValidity(cert.Leaf, time.Now()); err != nil {
 		return nil, fmt.Errorf("%s: %w; mail that uses it waits until the file is replaced", t.Cert, err)
 	}
 	return &cert, nil

@@ -15,7 +15,6 @@ import (
 	"quorumta/delivery/suspension"
 	"quorumta/mail"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // Waiting explains why a queued recipient has not been delivered and what happens next, as seen by the leader
@@ -119,7 +118,7 @@ func (c *Case) explainRecipient(n uint32, job int) Waiting {
 	case c.LacksKey:
 		w.For = ForKey
 		w.Why = c.Message.Accepted.Encryption.Key.String()
-	case r.Phase == roster.Held:
+	case r.Phase == state.Held:
 		w.For = ForRelease
 		w.Why = c.Message.HoldReason(n)
 	case c.Message.Held:
@@ -128,7 +127,7 @@ func (c *Case) explainRecipient(n uint32, job int) Waiting {
 	case c.Message.Suspended:
 		w.For = ForRelease
 		w.Why = "restored from a backup"
-	case r.Phase == roster.InFlight:
+	case r.Phase == state.InFlight:
 		w.For = ForReply
 	case c.explainSuspension(&w, job): // the call has filled in w
 	case job >= 0 && c.Jobs[job].Delegated != "":
@@ -191,7 +190,7 @@ func (o Suspension) Describe(key string) string {
 }
 
 // addRetryPlan fills in the retry rule, expiry and next delay warning of a recipient that has failed before.
-func (c *Case) addRetryPlan(w *Waiting, r *roster.Recipient) {
+func (c *Case) addRetryPlan(w *Waiting, r *state.Recipient) {
 	if r.FirstFailed.IsZero() {
 		return
 	}
@@ -248,7 +247,7 @@ func (c *Case) explainDestination(w *Waiting, s *site.Site) {
 }
 
 // explainFailingHost updates w if the recipient's last host is known to be failing.
-func (c *Case) explainFailingHost(w *Waiting, r *roster.Recipient) {
+func (c *Case) explainFailingHost(w *Waiting, r *state.Recipient) {
 	if retry.ClassOf(r.Error) != retry.Host {
 		return
 	}

@@ -14,10 +14,10 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/providers"
+	"quorumta/security/tlspolicy"
 )
 
 // Trace describes how a recipient would be routed now, and which rules apply. Its JSON form is a stable
@@ -69,7 +69,7 @@ type Tracer struct {
 	Router *route.Table
 	TLS    *tlspolicy.Checker
 	// Leaving adds the egress settings to a target.
-	Leaving func(t route.Target, f *policy.Facts) (route.Target, error)
+	Leaving func(t route.Target, f *policy.Input) (route.Target, error)
 	// Failures records failing hosts, and Retry holds the rules that apply to them.
 	Failures *failures.Table
 	Retry    *retry.Rules

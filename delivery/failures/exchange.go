@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 // Options configure a Table and its exchange with other nodes. Zero values have defaults only where noted.
@@ -60,7 +60,7 @@ func (t *Table) Run(ctx context.Context) {
 			t.purge()
 		case <-t.wake:
 		}
-		if !ctxtime.Sleep(ctx, batchDelay) {
+		if !timeutil.Sleep(ctx, batchDelay) {
 			return
 		}
 		for batch := t.nextBatch(); len(batch.Entries) > 0; batch = t.nextBatch() {
@@ -82,7 +82,7 @@ func (t *Table) fetchFromPeer(ctx context.Context) {
 				return
 			}
 		}
-		if !ctxtime.Sleep(ctx, syncRetryDelay) {
+		if !timeutil.Sleep(ctx, syncRetryDelay) {
 			return
 		}
 	}

@@ -23,8 +23,8 @@ const (
 	// testTimeout is how long a test without a result holds up the next message, and testPoll how often that asks.
 	testTimeout = time.Second
 	testPoll    = 10 * time.Millisecond
-	// catchUp is how late a message may be without delaying the following ones.
-	catchUp = 10 * time.Millisecond
+	// maxCatchUp is how late a message may be without delaying the following ones.
+	maxCatchUp = 10 * time.Millisecond
 
 	// headroom is the part of a measured rate that is used.
 	headroom = 0.96
@@ -40,18 +40,18 @@ const (
 	maxHold    = 6
 )
 
-// phase is the state of a Pacer.
-type phase uint8
+// pacerPhase is the state of a Pacer.
+type pacerPhase uint8
 
 const (
-	// unlimited means that no limit is known.
-	unlimited phase = iota
-	// waiting means that the limit has been reached. Single messages test whether it has passed.
-	waiting
-	// spacing means that messages are sent at even intervals.
-	spacing
-	// batching means that as many messages are sent as in the last period. Further ones start slowly.
-	batching
+	// phaseUnlimited means that no limit is known.
+	phaseUnlimited pacerPhase = iota
+	// phaseWaiting means that the limit has been reached. Single messages test whether it has passed.
+	phaseWaiting
+	// phaseSpacing means that messages are sent at even intervals.
+	phaseSpacing
+	// phaseBatching means that as many messages are sent as in the last period. Further ones start slowly.
+	phaseBatching
 )
 
 // Pacer learns a rate limit that a destination reveals only by refusing mail, and keeps one node just below it.
@@ -62,7 +62,7 @@ const (
 //
 // The zero Pacer knows no limit. It is not safe for concurrent use.
 type Pacer struct {
-	phase     phase
+	phase     pacerPhase
 	delivered deliveryLog
 	// refusedAt is the time of the last refusal, and resumedAt that of the delivery that ended the last wait.
 	refusedAt, resumedAt time.Time
@@ -91,14 +91,14 @@ type Pacer struct {
 }
 
 // Active reports whether a limit is known.
-func (p *Pacer) Active() bool { return p.phase != unlimited }
+func (p *Pacer) Active() bool { return p.phase != phaseUnlimited }
 
 // Waiting reports whether the limit has been reached, and no test has been delivered since.
-func (p *Pacer) Waiting() bool { return p.phase == waiting }
+func (p *Pacer) Waiting() bool { return p.phase == phaseWaiting }
 
 // Delay returns the time until the next evenly spaced message is due, or 0.
 func (p *Pacer) Delay(now time.Time) time.Duration {
-	if p.phase != spacing {
+	if p.phase != phaseSpacing {
 		return 0
 	}
 	return max(0, p.next.Sub(now))
@@ -109,12 +109,12 @@ func (p *Pacer) Delay(now time.Time) time.Duration {
 func (p *Pacer) Admit(now time.Time) time.Duration {
 	p.advance(now)
 	switch {
-	case p.phase == spacing:
+	case p.phase == phaseSpacing:
 		if delay := p.Delay(now); delay > 0 {
 			return delay
 		}
-		p.next = now.Add(p.interval() - min(now.Sub(p.next), catchUp))
-	case p.phase == batching, p.phase == waiting && !now.Before(p.testAt()):
+		p.next = now.Add(p.interval() - min(now.Sub(p.next), maxCatchUp))
+	case p.phase == phaseBatching, p.phase == phaseWaiting && !now.Before(p.testAt()):
 		if p.admitted >= p.allowance() && now.Sub(p.admittedAt) < testTimeout {
 			return testPoll
 		}
@@ -126,7 +126,7 @@ func (p *Pacer) Admit(now time.Time) time.Duration {
 
 // Release takes back the admission of a message that was neither delivered nor refused because of the limit.
 func (p *Pacer) Release() {
-	if p.phase == spacing {
+	if p.phase == phaseSpacing {
 		p.next = p.next.Add(-p.interval())
 	}
 	p.admitted = max(0, p.admitted-1)
@@ -134,7 +134,7 @@ func (p *Pacer) Release() {
 
 // RecordDelivery records a delivery whose transaction began at the given time.
 func (p *Pacer) RecordDelivery(began, now time.Time) {
-	if p.phase == waiting {
+	if p.phase == phaseWaiting {
 		switch {
 		case !began.Before(p.testAt()) && began.Sub(p.testAt()) <= evidenceAge:
 			p.resume(now)
@@ -154,7 +154,7 @@ func (p *Pacer) RecordRefusal(began, now time.Time) (retryAt time.Time, ok bool)
 		p.applyRefusal(now)
 		p.refusedAt = now
 	}
-	if p.phase == waiting {
+	if p.phase == phaseWaiting {
 		return p.testAt(), true
 	}
 	return now, p.Active()
@@ -166,29 +166,29 @@ func (p *Pacer) Reset() { *p = Pacer{delivered: p.delivered} }
 // applyRefusal corrects the estimate after a refusal.
 func (p *Pacer) applyRefusal(now time.Time) {
 	switch p.phase {
-	case unlimited:
+	case phaseUnlimited:
 		if p.delivered.countSince(now.Add(-evidenceAge)) > 0 {
 			p.startWait(now)
 		}
-	case waiting:
+	case phaseWaiting:
 		if !now.Before(p.testAt()) {
 			p.tooShort = max(p.tooShort, p.wait)
 			p.extendWait(now)
 		}
-	case spacing:
+	case phaseSpacing:
 		if p.delivered.total == p.lastFull.total {
 			p.startWait(now)
 		} else {
 			p.lowerRate(now)
 		}
-	case batching:
+	case phaseBatching:
 		p.endBatch(now)
 	}
 }
 
 // startWait begins a wait with the shortest period.
 func (p *Pacer) startWait(now time.Time) {
-	p.phase = waiting
+	p.phase = phaseWaiting
 	p.reachedAt = now
 	p.wait = commonPeriods[0]
 	p.admitted = 0
@@ -233,12 +233,12 @@ func (p *Pacer) endBatch(now time.Time) {
 // resume ends a wait whose test has been delivered, and estimates the limit.
 func (p *Pacer) resume(now time.Time) {
 	if p.wait >= longPeriod {
-		p.phase = batching
+		p.phase = phaseBatching
 		p.period = p.wait
-		p.batch = p.delivered.countSince(latest(p.reachedAt.Add(-p.period), p.resumedAt))
+		p.batch = p.delivered.countSince(laterOf(p.reachedAt.Add(-p.period), p.resumedAt))
 		p.rate = 0
 	} else {
-		p.phase = spacing
+		p.phase = phaseSpacing
 		p.period = max(p.period, p.wait)
 		measured := float64(max(1, p.delivered.countSince(p.reachedAt.Add(-p.period)))) / p.period.Seconds()
 		p.setRate(measured, now)
@@ -251,7 +251,7 @@ func (p *Pacer) resume(now time.Time) {
 // allowance returns how many messages may have been admitted since the last wait began or ended. Beyond the batch, each
 // delivery allows two more.
 func (p *Pacer) allowance() int {
-	if p.phase == waiting {
+	if p.phase == phaseWaiting {
 		return 1
 	}
 	size := p.delivered.total - p.lastFull.total
@@ -306,11 +306,11 @@ func (p *Pacer) interval() time.Duration { return time.Duration(float64(time.Sec
 func (p *Pacer) advance(now time.Time) {
 	lapsed := false
 	switch p.phase {
-	case waiting:
+	case phaseWaiting:
 		lapsed = now.Sub(p.testAt()) > evidenceAge
-	case batching:
+	case phaseBatching:
 		lapsed = now.Sub(p.resumedAt) > p.period
-	case spacing:
+	case phaseSpacing:
 		if now.Sub(p.raisedAt) >= max(p.period, 2*p.interval()) {
 			p.rate *= 1 + firstRaise*math.Pow(raiseGrowth, float64(p.round))
 			p.round++
@@ -323,8 +323,8 @@ func (p *Pacer) advance(now time.Time) {
 	}
 }
 
-// latest returns the later of two times.
-func latest(a, b time.Time) time.Time {
+// laterOf returns the later of two times.
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}

@@ -15,7 +15,7 @@ func (r Rules) Bounce(a *Attempt, recipients []uint32, reason string, maxRecipie
 	if reason != "" {
 		text += ": " + reason
 	}
-	s := settlement{Rules: r, a: a, now: now}
+	s := eventBuilder{Rules: r, a: a, now: now}
 	for _, n := range recipients {
 		s.verdicts = append(s.verdicts, Verdict{Recipient: n, What: Failed, Kind: event.ErrorInternal, Reply: mail.Reply{Text: text}})
 	}

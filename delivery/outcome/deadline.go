@@ -49,9 +49,9 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-// Overdue returns failure verdicts for recipients whose DELIVERBY deadline has passed. Each carries the
+// OverdueVerdicts returns failure verdicts for recipients whose DELIVERBY deadline has passed. Each carries the
 // recipient's last error.
-func Overdue(m *state.Message, recipients []uint32) []Verdict {
+func OverdueVerdicts(m *state.Message, recipients []uint32) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
 	for i, n := range recipients {
 		r := &m.Recipients[n]
@@ -68,8 +68,8 @@ func Overdue(m *state.Message, recipients []uint32) []Verdict {
 // WarnOverdue returns the events and delay warnings for waiting recipients whose DELIVERBY deadline has passed.
 // Each recipient is reported once.
 func (r Rules) WarnOverdue(a *Attempt, recipients []uint32, now time.Time) []EventGroup {
-	s := settlement{Rules: r, a: a, now: now}
-	for _, v := range Overdue(a.Message, recipients) {
+	s := eventBuilder{Rules: r, a: a, now: now}
+	for _, v := range OverdueVerdicts(a.Message, recipients) {
 		v.What = Deferred
 		v.Expired = false
 		a.countWarnings(&v, r.warnings(r.Retry.Plan(a.Error(&v, now))), now)

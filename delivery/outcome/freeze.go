@@ -4,23 +4,22 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // shouldFreeze reports whether a failure should freeze the message for an operator to inspect. A message that
 // is already held fails only because its hold has expired, and is not frozen again.
-func (s *settlement) shouldFreeze() bool {
+func (s *eventBuilder) shouldFreeze() bool {
 	m := s.a.Message
 	return s.Freeze.Reports && !m.Held && m.Accepted.Envelope.From.IsNull() && s.now.Sub(m.At) < s.Freeze.IgnoreAfter
 }
 
 // freezeEvents defers the recipients and requests a hold, in place of a failure that would be reported to
 // nobody. The hold is committed separately, because the message may already be held.
-func (s *settlement) freezeEvents(verdicts []Verdict) EventGroup {
+func (s *eventBuilder) freezeEvents(verdicts []Verdict) EventGroup {
 	var o EventGroup
 	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
-		if g.What == Doubted {
+		if g.What == InDoubt {
 			o.Events = append(o.Events, s.inDoubtEvent(g))
 			claimed = false
 		}
@@ -36,12 +35,12 @@ func (s *settlement) freezeEvents(verdicts []Verdict) EventGroup {
 	return o
 }
 
-// HeldTooLong returns failure verdicts for the pending recipients of a message that has been held for too long.
-func HeldTooLong(m *state.Message) []Verdict {
+// HoldExpiryVerdicts returns failure verdicts for the pending recipients of a message that has been held for too long.
+func HoldExpiryVerdicts(m *state.Message) []Verdict {
 	var verdicts []Verdict
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		if r.Phase != roster.Pending {
+		if r.Phase != state.Pending {
 			continue
 		}
 		v := Verdict{Recipient: uint32(i), What: Failed, Kind: r.Error, Reply: r.Reply}

@@ -7,11 +7,10 @@ import (
 
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/retry"
-	"quorumta/delivery/thaw"
 	"quorumta/delivery/transport"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -24,10 +23,10 @@ type Rules struct {
 	Retry    *retry.Rules
 	Warnings retry.Warnings
 	DSN      *dsn.Builder
-	Freeze   thaw.Freeze
+	Freeze   FreezeRules
 	// Tried, unless nil, is called once per recipient when a host has accepted or rejected it. It feeds the
 	// per-sender failure rates.
-	Tried func(ctx context.Context, f *policy.Facts, failed bool)
+	Tried func(ctx context.Context, f *policy.Input, failed bool)
 }
 
 // Attempt describes a delivery attempt, or the handling of recipients that were not attempted, with the
@@ -108,7 +107,7 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 		if v.Kind == event.ErrorInternal {
 			v.Due = now.Add(max(a.Pause, InternalErrorDelay))
 		}
-	case Deferred, Doubted:
+	case Deferred, InDoubt:
 		e := a.Error(v, now)
 		plan := r.Retry.Plan(e)
 		v.Rule = plan.Rule
@@ -123,7 +122,7 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 			return
 		}
 		v.Until = plan.Until
-		if earlyRetry := now.Add(soonDelay(a.Message.Recipients[v.Recipient].Tries)); v.Soon && earlyRetry.Before(v.Due) {
+		if earlyRetry := now.Add(earlyRetryDelay(a.Message.Recipients[v.Recipient].Tries)); v.Soon && earlyRetry.Before(v.Due) {
 			v.Due = earlyRetry
 		}
 		if !v.Wait.IsZero() {
@@ -137,9 +136,9 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 	}
 }
 
-// soonDelay returns the delay before a recipient is retried ahead of its retry rule. It doubles with each
+// earlyRetryDelay returns the delay before a recipient is retried ahead of its retry rule. It doubles with each
 // deferral, so that a host that keeps deferring is soon tried only as often as the rule says.
-func soonDelay(tries uint32) time.Duration {
+func earlyRetryDelay(tries uint32) time.Duration {
 	const maxDoublings = 20 // avoids overflow
 	return time.Second << min(tries, maxDoublings)
 }
@@ -162,7 +161,7 @@ func (a *Attempt) Error(v *Verdict, now time.Time) retry.Error {
 		FirstFailed: rcpt.FirstFailed, Now: now,
 	}
 	class := retry.ClassOf(v.Kind)
-	if v.What == Doubted {
+	if v.What == InDoubt {
 		class = retry.Message // the host may still accept other messages
 	}
 	if retry.ClassOf(rcpt.Error) == class {

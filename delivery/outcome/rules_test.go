@@ -14,7 +14,6 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 var start = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
@@ -26,7 +25,7 @@ func message(kinds ...event.ErrorKind) *state.Message {
 		ID: "00000000000000000001", Envelope: mail.Envelope{From: mail.Address{Local: "s", Domain: "sender.example"}}, Size: 20,
 	}}
 	for _, kind := range kinds {
-		r := roster.Recipient{Recipient: mail.Recipient{Address: mail.Address{Local: "r", Domain: "a.example"}}, Error: kind}
+		r := state.Recipient{Recipient: mail.Recipient{Address: mail.Address{Local: "r", Domain: "a.example"}}, Error: kind}
 		if kind != event.ErrorNone {
 			r.FirstFailed = start.Add(time.Hour)
 		}
@@ -67,7 +66,7 @@ func TestRetryClockRestartsWhenErrorClassChanges(t *testing.T) {
 		"the message goes on failing":         {event.ErrorSender, event.ErrorContent, Deferred, 6 * time.Hour},
 		"the address fails after the message": {event.ErrorContent, event.ErrorRecipient, Deferred, 10 * time.Minute},
 		"the address goes on failing":         {event.ErrorRouting, event.ErrorRecipient, Deferred, 6 * time.Hour},
-		"in doubt is the message's":           {event.ErrorTimeout, event.ErrorLost, Doubted, 10 * time.Minute},
+		"in doubt is the message's":           {event.ErrorTimeout, event.ErrorLost, InDoubt, 10 * time.Minute},
 	} {
 		m := message(c.before)
 		v := []Verdict{{What: c.kind, Kind: c.now}}
@@ -117,7 +116,7 @@ func TestQuotaRuleExpiresLongUnreadMailbox(t *testing.T) {
 	full := mail.Reply{Code: 452, Enhanced: "4.2.2"}
 	day := 24 * time.Hour
 	res := transport.Result{Rcpts: make([]mail.Reply, 2), Finals: []mail.Reply{full, full}, Unread: []time.Duration{31 * day, 29 * day}}
-	v := Judge([]uint32{0, 1}, res, nil, Cause{}, classifier())
+	v := JudgeTransaction([]uint32{0, 1}, res, nil, Cause{}, classifier())
 	r.Schedule(attempt(message(event.ErrorNone, event.ErrorNone)), v, start)
 	if !v[0].Expired || v[0].Rule != "unread" || v[1].Expired || v[1].Rule != "others" {
 		t.Errorf("verdicts = %+v, want only the first expired, by rule unread", v)

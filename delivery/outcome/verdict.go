@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 )
 
@@ -20,8 +20,8 @@ const (
 	Failed
 	// Returned means that the message was neither sent nor rejected, and goes back to the queue.
 	Returned
-	// Doubted means that the final dot was sent, but its reply is unknown.
-	Doubted
+	// InDoubt means that the final dot was sent, but its reply is unknown.
+	InDoubt
 )
 
 // Verdict is the result for one recipient, with its reason and retry schedule.
@@ -99,16 +99,16 @@ type Cause struct {
 // Classifier classifies a reply that caused an error of the given kind.
 type Classifier func(event.ErrorKind, mail.Reply) providers.Class
 
-// Judge returns a verdict for each recipient of a transaction. res and err are the results of Conn.Send, and
-// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong. Judge is the only
+// JudgeTransaction returns a verdict for each recipient of a transaction. res and err are the results of Conn.Send, and
+// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong. JudgeTransaction is the only
 // place where the replies of a transaction are classified.
-func Judge(recipients []uint32, res transport.Result, err error, cause Cause, classify Classifier) []Verdict {
+func JudgeTransaction(recipients []uint32, res transport.Result, err error, cause Cause, classify Classifier) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
 	if len(recipients) > 1 {
 		classify = memoize(classify)
 	}
 	for i, n := range recipients {
-		v := judgeOne(&res, i, err, cause)
+		v := judgeRecipient(&res, i, err, cause)
 		v.Recipient = n
 		if res.Unread != nil {
 			v.Unread = res.Unread[i]
@@ -122,7 +122,7 @@ func Judge(recipients []uint32, res transport.Result, err error, cause Cause, cl
 		}
 		verdicts[i] = v
 	}
-	split(verdicts, &res)
+	returnExcessRecipients(verdicts, &res)
 	return verdicts
 }
 
@@ -147,10 +147,10 @@ func memoize(classify Classifier) Classifier {
 	}
 }
 
-// split returns the recipients that exceed the host's limit per transaction to the queue, so that they are sent
+// returnExcessRecipients returns the recipients that exceed the host's limit per transaction to the queue, so that they are sent
 // at once in a smaller one. Either the host accepted the message for others (RFC 5321, section 4.5.3.1.10), or
 // it rejected the whole message and the caller must lower the limit, as RecipientLimit says.
-func split(verdicts []Verdict, res *transport.Result) {
+func returnExcessRecipients(verdicts []Verdict, res *transport.Result) {
 	whole := RecipientLimit(verdicts) > 0
 	for i := range verdicts {
 		v := &verdicts[i]
@@ -184,9 +184,9 @@ func RecipientLimit(verdicts []Verdict) int {
 	return (rejected + 1) / 2
 }
 
-// judgeOne returns the verdict for recipient i, based on the first rejection that applies to it or else on the
+// judgeRecipient returns the verdict for recipient i, based on the first rejection that applies to it or else on the
 // final reply.
-func judgeOne(res *transport.Result, i int, err error, cause Cause) Verdict {
+func judgeRecipient(res *transport.Result, i int, err error, cause Cause) Verdict {
 	var e *transport.Error
 	isLocal := errors.As(err, &e) && e.Ours
 	rcpt := res.Rcpts[i]
@@ -203,7 +203,7 @@ func judgeOne(res *transport.Result, i int, err error, cause Cause) Verdict {
 	case final.Code != 0:
 		return rejectionVerdict(final, event.ErrorContent)
 	case res.Dot:
-		return Verdict{What: Doubted, Kind: cause.Kind, Reply: cause.Reply}
+		return Verdict{What: InDoubt, Kind: cause.Kind, Reply: cause.Reply}
 	case isLocal:
 		return Verdict{What: Returned, Kind: cause.Kind, Reply: cause.Reply}
 	case isRejection(res.Data):

@@ -8,10 +8,10 @@ import (
 
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // classifier returns a Classifier with the built-in rules, for a host that the operator has configured.
@@ -28,8 +28,8 @@ func TestJudge(t *testing.T) {
 	lost := &transport.Error{Phase: transport.PhaseDot, Err: io.ErrUnexpectedEOF}
 	hostLost := Cause{Kind: event.ErrorLost, Reply: mail.Reply{Text: "lost"}}
 	hostBye := Cause{Kind: event.ErrorLost, Reply: bye}
-	stale := &transport.Error{Phase: transport.PhaseContent, Err: office.ErrStale, Ours: true}
-	damaged := &transport.Error{Phase: transport.PhaseContent, Err: office.ErrDamaged, Ours: true}
+	stale := &transport.Error{Phase: transport.PhaseContent, Err: leader.ErrStale, Ours: true}
+	damaged := &transport.Error{Phase: transport.PhaseContent, Err: leader.ErrDamaged, Ours: true}
 	two := func(a, b mail.Reply) []mail.Reply { return []mail.Reply{a, b} }
 	for name, c := range map[string]struct {
 		res   transport.Result
@@ -50,22 +50,22 @@ func TestJudge(t *testing.T) {
 		"content later":      {res: transport.Result{Mail: ok, Rcpts: two(ok, never), Data: goOn, Final: later, Dot: true}, want: [2]Result{Deferred, Failed}, kind: [2]event.ErrorKind{event.ErrorContent, event.ErrorRecipient}},
 		"421 to the dot":     {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: goOn, Final: bye, Dot: true}, want: [2]Result{Deferred, Deferred}, kind: [2]event.ErrorKind{event.ErrorContent, event.ErrorContent}},
 		"DATA refused":       {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: never}, want: [2]Result{Failed, Failed}, kind: [2]event.ErrorKind{event.ErrorContent, event.ErrorContent}},
-		"lost after the dot": {res: transport.Result{Mail: ok, Rcpts: two(ok, never), Data: goOn, Dot: true}, err: lost, cause: hostLost, want: [2]Result{Doubted, Failed}, kind: [2]event.ErrorKind{event.ErrorLost, event.ErrorRecipient}},
-		"cut after the dot":  {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: goOn, Dot: true}, err: &transport.Error{Err: context.Canceled, Ours: true}, want: [2]Result{Doubted, Doubted}},
+		"lost after the dot": {res: transport.Result{Mail: ok, Rcpts: two(ok, never), Data: goOn, Dot: true}, err: lost, cause: hostLost, want: [2]Result{InDoubt, Failed}, kind: [2]event.ErrorKind{event.ErrorLost, event.ErrorRecipient}},
+		"cut after the dot":  {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: goOn, Dot: true}, err: &transport.Error{Err: context.Canceled, Ours: true}, want: [2]Result{InDoubt, InDoubt}},
 		"lost at RCPT":       {res: transport.Result{Mail: ok, Rcpts: two(never, mail.Reply{})}, err: lost, cause: hostLost, want: [2]Result{Failed, Deferred}, kind: [2]event.ErrorKind{event.ErrorRecipient, event.ErrorLost}},
 		"421 at RCPT":        {res: transport.Result{Mail: ok, Rcpts: two(ok, bye)}, err: &transport.Error{Reply: bye}, cause: hostBye, want: [2]Result{Deferred, Deferred}, kind: [2]event.ErrorKind{event.ErrorLost, event.ErrorLost}},
 		"421 at MAIL":        {res: transport.Result{Mail: bye, Rcpts: two(mail.Reply{}, mail.Reply{})}, err: &transport.Error{Reply: bye}, cause: hostBye, want: [2]Result{Deferred, Deferred}, kind: [2]event.ErrorKind{event.ErrorLost, event.ErrorLost}},
 		"each its own":       {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: goOn, Finals: two(ok, mail.Reply{Code: 552}), Dot: true}, want: [2]Result{Delivered, Failed}, kind: [2]event.ErrorKind{0, event.ErrorRecipient}},
 		"full for now":       {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: goOn, Finals: two(later, ok), Dot: true}, want: [2]Result{Deferred, Delivered}, kind: [2]event.ErrorKind{event.ErrorRecipient, 0}},
-		"lost between":       {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: goOn, Finals: two(ok, mail.Reply{}), Dot: true}, err: lost, cause: hostLost, want: [2]Result{Delivered, Doubted}, kind: [2]event.ErrorKind{0, event.ErrorLost}},
-		"one, then lost":     {res: transport.Result{Mail: ok, Rcpts: two(never, ok), Data: goOn, Finals: two(mail.Reply{}, mail.Reply{}), Dot: true}, err: lost, cause: hostLost, want: [2]Result{Failed, Doubted}, kind: [2]event.ErrorKind{event.ErrorRecipient, event.ErrorLost}},
+		"lost between":       {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: goOn, Finals: two(ok, mail.Reply{}), Dot: true}, err: lost, cause: hostLost, want: [2]Result{Delivered, InDoubt}, kind: [2]event.ErrorKind{0, event.ErrorLost}},
+		"one, then lost":     {res: transport.Result{Mail: ok, Rcpts: two(never, ok), Data: goOn, Finals: two(mail.Reply{}, mail.Reply{}), Dot: true}, err: lost, cause: hostLost, want: [2]Result{Failed, InDoubt}, kind: [2]event.ErrorKind{event.ErrorRecipient, event.ErrorLost}},
 		"too many, late":     {res: transport.Result{Mail: ok, Rcpts: two(ok, mail.Reply{Code: 452}), Data: goOn, Finals: two(ok, mail.Reply{}), Dot: true}, want: [2]Result{Delivered, Returned}},
 		"stale":              {res: transport.Result{Mail: ok, Rcpts: two(ok, never), Data: goOn}, err: stale, want: [2]Result{Returned, Failed}, kind: [2]event.ErrorKind{0, event.ErrorRecipient}},
 		"damaged":            {res: transport.Result{Mail: ok, Rcpts: two(ok, ok), Data: goOn}, err: damaged, cause: Cause{Kind: event.ErrorInternal}, want: [2]Result{Returned, Returned}, kind: [2]event.ErrorKind{event.ErrorInternal, event.ErrorInternal}},
 		"strange reply":      {res: transport.Result{Mail: ok, Rcpts: two(mail.Reply{Code: 350}, ok), Data: goOn, Final: ok, Dot: true}, want: [2]Result{Deferred, Delivered}, kind: [2]event.ErrorKind{event.ErrorRecipient, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := Judge([]uint32{3, 7}, c.res, c.err, c.cause, classifier())
+			got := JudgeTransaction([]uint32{3, 7}, c.res, c.err, c.cause, classifier())
 			for i, v := range got {
 				if v.What != c.want[i] || v.Kind != c.kind[i] || v.Recipient != []uint32{3, 7}[i] {
 					t.Errorf("Judge()[%d] = %+v, want result %v and kind %v", i, v, c.want[i], c.kind[i])
@@ -73,7 +73,7 @@ func TestJudge(t *testing.T) {
 			}
 		})
 	}
-	if !errors.Is(stale, office.ErrStale) {
+	if !errors.Is(stale, leader.ErrStale) {
 		t.Error("transport.Error does not unwrap to its cause")
 	}
 }

@@ -6,13 +6,13 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // wouldVouchForStranger reports whether OwnAuthorsOnly forbids the signature, because it would make untrusted mail
 // pass DMARC. The header of d must have been loaded.
-func (s *Signer) wouldVouchForStranger(d *draft, f *policy.Facts) bool {
+func (s *Signer) wouldVouchForStranger(d *draft, f *policy.Input) bool {
 	if !s.OwnAuthorsOnly || d.Untrusted == nil || !d.Untrusted() {
 		return false
 	}

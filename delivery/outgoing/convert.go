@@ -7,16 +7,15 @@ import (
 	"io"
 	"slices"
 
-	"quorumta/delivery/convert"
 	"quorumta/delivery/egress"
 	"quorumta/mail"
 	"quorumta/mail/header"
 )
 
-// Convert converts 8-bit content and overlong lines as how specifies, or returns a *Refusal if the message cannot
+// Convert converts 8-bit content and overlong lines as how specifies, or returns a *PrepareError if the message cannot
 // be sent. sevenBit is set if the server lacks 8BITMIME. Call Convert before Prepare, so that signatures cover the
 // converted message. It may read the content one extra time.
-func (l *Input) Convert(sevenBit bool, settings egress.Convert) error {
+func (l *Input) Convert(sevenBit bool, settings egress.Conversion) error {
 	eightBit := sevenBit && settings.EightBit != egress.EightBitLeave
 	long := settings.LongLines == egress.LinesRepair || settings.LongLines == egress.LinesRefuse
 	byDefault, err := l.repairsByDefault(settings)
@@ -28,11 +27,11 @@ func (l *Input) Convert(sevenBit bool, settings egress.Convert) error {
 	case err != nil:
 		return err
 	case long && settings.LongLines == egress.LinesRefuse && survey.LongLines:
-		return permanentError("5.6.0", fmt.Sprintf("the message has lines longer than %d bytes", convert.MaxLine))
+		return permanentError("5.6.0", fmt.Sprintf("the message has lines longer than %d bytes", maxLineOctets))
 	case eightBit && settings.EightBit == egress.EightBitRefuse && survey.EightBit:
 		return permanentError("5.6.3", "the message has 8-bit content, which the server does not accept")
 	}
-	want := convert.Requirements{
+	want := ConversionRequirements{
 		SevenBit: eightBit, Header: eightBit && !l.UTF8, Lines: byDefault || settings.LongLines == egress.LinesRepair, KeepPlain: byDefault,
 	}
 	plan, err := survey.Plan(want)
@@ -57,7 +56,7 @@ func (l *Input) Convert(sevenBit bool, settings egress.Convert) error {
 // repairsByDefault reports whether overlong lines are to be repaired although the transport does not say so. A
 // message that keeps a DKIM or ARC signature is left alone: the repair would certainly break the signature, whereas
 // the server may accept the lines.
-func (l *Input) repairsByDefault(settings egress.Convert) (bool, error) {
+func (l *Input) repairsByDefault(settings egress.Conversion) (bool, error) {
 	if settings.LongLines != "" || !l.stored.longLines || l.Delivers {
 		return false, nil
 	}
@@ -66,11 +65,11 @@ func (l *Input) repairsByDefault(settings egress.Convert) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = content.Close() }()
-	h, err := header.Read(bufio.NewReader(content), maxHeader)
+	h, err := header.Read(bufio.NewReader(content), maxHeaderBytes)
 	if errors.Is(err, header.ErrTooLong) {
 		return false, nil
 	}
-	removed := header.Select(l.Remove)
+	removed := header.FieldMatcher(l.Remove)
 	signed := slices.ContainsFunc(h, func(f header.Field) bool {
 		return (f.Is("DKIM-Signature") || f.Is("ARC-Message-Signature")) && !removed(f)
 	})
@@ -78,31 +77,31 @@ func (l *Input) repairsByDefault(settings egress.Convert) (bool, error) {
 }
 
 // survey scans the content for 8-bit data and overlong lines.
-func (l *Input) survey() (*convert.Survey, error) {
+func (l *Input) survey() (*ContentScan, error) {
 	content, err := l.Open()
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = content.Close() }()
-	return convert.Inspect(content)
+	return ScanContent(content)
 }
 
 // conversionFailure handles a message that cannot be converted (RFC 6152, section 3). It returns nil under
-// EightBitTry, which sends it unchanged, and otherwise a permanent Refusal.
-func conversionFailure(settings egress.Convert, err error) error {
+// EightBitTry, which sends it unchanged, and otherwise a permanent PrepareError.
+func conversionFailure(settings egress.Conversion, err error) error {
 	if settings.EightBit == egress.EightBitTry {
 		return nil
 	}
 	return permanentError("5.6.3", "the message cannot be converted to a format that the server accepts: "+err.Error())
 }
 
-// permanentError returns a Refusal with reply code 554.
+// permanentError returns a PrepareError with reply code 554.
 func permanentError(enhanced, text string) error {
-	return &Refusal{Reply: mail.Reply{Code: 554, Enhanced: enhanced, Text: text}, Err: errors.New(text)}
+	return &PrepareError{Reply: mail.Reply{Code: 554, Enhanced: enhanced, Text: text}, Err: errors.New(text)}
 }
 
 // convertedOpener wraps open so that it returns the content converted by plan.
-func convertedOpener(plan *convert.Plan, open func() (io.ReadCloser, error)) func() (io.ReadCloser, error) {
+func convertedOpener(plan *ConversionPlan, open func() (io.ReadCloser, error)) func() (io.ReadCloser, error) {
 	return func() (io.ReadCloser, error) {
 		content, err := open()
 		if err != nil {

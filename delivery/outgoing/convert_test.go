@@ -14,7 +14,7 @@ func TestLongLinesAreRepairedByDefault(t *testing.T) {
 	const signature = "DKIM-Signature: v=1\r\n"
 	for name, c := range map[string]struct {
 		top               string
-		setting           egress.Lines
+		setting           egress.LongLinesPolicy
 		remove            []string
 		relayed, delivers bool
 		repaired          bool
@@ -32,7 +32,7 @@ func TestLongLinesAreRepairedByDefault(t *testing.T) {
 		l := (&store{content: c.top + "From: a@example.org\r\nMIME-Version: 1.0\r\n\r\n" + long + "\r\n"}).letter()
 		l.Remove, l.Delivers = c.remove, c.delivers
 		l.SetLongLines(!c.relayed)
-		if err := l.Convert(false, egress.Convert{LongLines: c.setting}); err != nil {
+		if err := l.Convert(false, egress.Conversion{LongLines: c.setting}); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		content, err := io.ReadAll(l.Content)
@@ -48,7 +48,7 @@ func TestLongLinesOfPlainTextAreBroken(t *testing.T) {
 	x := strings.Repeat("x", 997)
 	l := (&store{content: head + x + "y\r\n" + x + "ü" + x + "\r\n"}).letter()
 	l.SetLongLines(true)
-	if err := l.Convert(false, egress.Convert{}); err != nil {
+	if err := l.Convert(false, egress.Conversion{}); err != nil {
 		t.Fatal(err)
 	}
 	got, err := io.ReadAll(l.Content)

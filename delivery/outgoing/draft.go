@@ -9,10 +9,10 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
 )
 
 // draft is the working state for preparing one Input.
@@ -51,7 +51,7 @@ func (d *draft) loadHeader() error {
 	}
 	count := &countingReader{Reader: d.Content}
 	d.source = bufio.NewReader(count)
-	d.header, d.err = header.Read(d.source, maxHeader)
+	d.header, d.err = header.Read(d.source, maxHeaderBytes)
 	d.skip = count.n - int64(d.source.Buffered())
 	if errors.Is(d.err, header.ErrTooLong) {
 		d.err = headerTooLong(d.err)
@@ -106,8 +106,8 @@ func (d *draft) rewriteHeader(ctx context.Context, edits rewrite.Edits, rules re
 }
 
 // RewriteRecipients applies the rewrite rules of a transport to the recipients of one transaction, in place.
-// facts returns the policy variables for the i-th recipient. An error is a *Refusal.
-func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient, facts func(i int) *policy.Facts, utf8 bool) error {
+// facts returns the policy variables for the i-th recipient. An error is a *PrepareError.
+func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient, facts func(i int) *policy.Input, utf8 bool) error {
 	if r == nil {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (r *Rules) rewriteSender(l *Input) (mail.Address, error) {
 }
 
 // policyVariables returns the message's policy variables, with the author read from the header on demand.
-func (d *draft) policyVariables() *policy.Facts {
+func (d *draft) policyVariables() *policy.Input {
 	f := *d.Facts
 	f.Author = func() mail.Address {
 		if d.loadHeader() != nil {
@@ -177,14 +177,14 @@ func author(h header.Header) mail.Address {
 // terminate a field or the header early.
 func (d *draft) editHeader() {
 	kept := make(header.Header, 0, len(d.header)+len(d.Add))
-	removed := header.Select(d.Remove)
+	removed := header.FieldMatcher(d.Remove)
 	for _, f := range d.header {
 		if !removed(f) {
 			kept = append(kept, f)
 		}
 	}
 	for _, line := range d.Add {
-		if f, ok := header.Parse(line, d.UTF8); ok {
+		if f, ok := header.ParseField(line, d.UTF8); ok {
 			kept = append(kept, f)
 		}
 	}

@@ -15,7 +15,7 @@ func (l *Input) Edit(edits []mail.HeaderEdit) {
 	}
 	stored := l.Open
 	l.stored.open = stored
-	l.Content = header.Edited(l.Content, edits)
+	l.Content = header.ApplyEdits(l.Content, edits)
 	l.Size += header.SizeChange(edits)
 	l.Open = func() (io.ReadCloser, error) {
 		content, err := stored()
@@ -25,6 +25,6 @@ func (l *Input) Edit(edits []mail.HeaderEdit) {
 		return struct {
 			io.Reader
 			io.Closer
-		}{header.Edited(content, edits), content}, nil
+		}{header.ApplyEdits(content, edits), content}, nil
 	}
 }

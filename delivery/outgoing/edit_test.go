@@ -25,7 +25,7 @@ func edits(t *testing.T, content string, add header.Field, remove string) []mail
 			to = append(to, f)
 		}
 	}
-	all := header.Edits(from, to)
+	all := header.Diff(from, to)
 	if len(all) != 2 {
 		t.Fatalf("header.Edits() = %v, want 2 edits", all)
 	}
@@ -42,7 +42,7 @@ func TestEditsApplyBeforeConversionAndSigning(t *testing.T) {
 			for _, sevenBit := range []bool{false, true} {
 				l := s.letter()
 				l.Edit(edits(t, s.content, "X-Spam: yes\r\n", "X-Inside"))
-				if err := l.Convert(sevenBit, egress.Convert{}); err != nil {
+				if err := l.Convert(sevenBit, egress.Conversion{}); err != nil {
 					t.Fatal(err)
 				}
 				l.Remove = []string{"subject"}

@@ -9,10 +9,10 @@ import (
 	"io/fs"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/rewrite"
-	"quorumta/internal/security/mailauth/returnpath"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
+	"quorumta/security/returnpath"
 )
 
 // Rules configure the changes to outbound messages. A nil *Rules rewrites and signs nothing. It is safe for
@@ -40,7 +40,7 @@ type Input struct {
 	// Size is the length of the content in octets.
 	Size int64
 	// Facts are the policy variables for expressions.
-	Facts *policy.Facts
+	Facts *policy.Input
 	// From is the reverse-path chosen by routing. Forwarded is set if the recipients result from alias
 	// expansion.
 	From      mail.Address
@@ -103,23 +103,23 @@ type Prepared struct {
 	open  func() (io.ReadCloser, error)
 }
 
-// Refusal is a local error: the message cannot be prepared as configured. Reply says whether the failure is
+// PrepareError is a local error: the message cannot be prepared as configured. Reply says whether the failure is
 // temporary or permanent.
-type Refusal struct {
+type PrepareError struct {
 	Reply mail.Reply
 	Err   error
 }
 
 // Error implements error.
-func (r *Refusal) Error() string { return fmt.Sprintf("%s: %v", r.Reply.Text, r.Err) }
+func (r *PrepareError) Error() string { return fmt.Sprintf("%s: %v", r.Reply.Text, r.Err) }
 
 // Unwrap returns the underlying error.
-func (r *Refusal) Unwrap() error { return r.Err }
+func (r *PrepareError) Unwrap() error { return r.Err }
 
 // configError wraps an error in the configuration or in a file that it names. The message is deferred until
 // that is fixed.
 func configError(err error) error {
-	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "temporary failure preparing the message for delivery"}, err}
+	return &PrepareError{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "temporary failure preparing the message for delivery"}, err}
 }
 
 // signingError is like configError for a DKIM or ARC signature. The reply may reach the sender in a DSN,
@@ -129,18 +129,18 @@ func signingError(rule string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		reason = "the signing key is missing"
 	}
-	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "cannot sign the message (" + rule + "): " + reason}, err}
+	return &PrepareError{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "cannot sign the message (" + rule + "): " + reason}, err}
 }
 
-// maxHeader is the size of the largest header that can be modified or signed.
-const maxHeader = 1 << 20
+// maxHeaderBytes is the size of the largest header that can be modified or signed.
+const maxHeaderBytes = 1 << 20
 
-// headerTooLong returns the permanent Refusal for a header larger than maxHeader.
+// headerTooLong returns the permanent PrepareError for a header larger than maxHeaderBytes.
 func headerTooLong(err error) error {
-	return &Refusal{mail.Reply{Code: 554, Enhanced: "5.6.0", Text: "the message header is too long to sign or modify"}, err}
+	return &PrepareError{mail.Reply{Code: 554, Enhanced: "5.6.0", Text: "the message header is too long to sign or modify"}, err}
 }
 
-// Prepare applies the rules to l and returns its final form. An error is either a *Refusal or a failure to
+// Prepare applies the rules to l and returns its final form. An error is either a *PrepareError or a failure to
 // read the content.
 func (r *Rules) Prepare(ctx context.Context, l Input) (Prepared, error) {
 	from, err := r.returnPath(&l)

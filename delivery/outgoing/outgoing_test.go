@@ -22,15 +22,11 @@ import (
 	msgauth "github.com/emersion/go-msgauth/dkim"
 
 	"quorumta/delivery/egress"
-	"quorumta/internal/policy"
-	"quorumta/internal/security/mailauth/arc"
-	"quorumta/internal/security/mailauth/canon"
-	"quorumta/internal/security/mailauth/dkim"
-	"quorumta/internal/security/mailauth/keyfile"
-	"quorumta/internal/security/mailauth/returnpath"
-	"quorumta/internal/security/mailauth/srs"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/security/dkim"
+	"quorumta/security/returnpath"
 )
 
 const content = "Received: x\r\nFrom: A <a@corp.example>\r\nBcc: secret@x.example\r\nSubject: one\r\n two\r\nX-Spam-Score: 1\r\n\r\nHello.\r\n"
@@ -50,7 +46,7 @@ func (s *store) letter() Input {
 	c, _ := s.open()
 	return Input{
 		Content: c, Open: s.open, Size: int64(len(s.content)), Now: time.Now(),
-		Facts: &policy.Facts{Sender: mail.Address{Local: "a", Domain: "corp.example"}},
+		Facts: &policy.Input{Sender: mail.Address{Local: "a", Domain: "corp.example"}},
 	}
 }
 
@@ -126,7 +122,7 @@ func TestFieldsAddedAndRemoved(t *testing.T) {
 
 func compile(t *testing.T, expr string) *policy.Condition {
 	t.Helper()
-	c, err := env(t).Condition(expr, Groups()...)
+	c, err := env(t).Condition(expr, SignerVariableGroups()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +131,7 @@ func compile(t *testing.T, expr string) *policy.Condition {
 
 func text(t *testing.T, expr string) *policy.Text {
 	t.Helper()
-	c, err := env(t).Text(expr, Groups()...)
+	c, err := env(t).Text(expr, SignerVariableGroups()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,9 +169,9 @@ func keys(t *testing.T) (dir, record string) {
 func signer(t *testing.T, dir string) Signer {
 	return Signer{
 		Name: "ours", If: compile(t, `from.domain in lists.ours`), Folder: dir,
-		Keys:     keyfile.New(dkim.ParseKey, time.Now, func(string, error) {}),
+		Keys:     dkim.NewKeyFileCache(dkim.ParseKey, time.Now, func(string, error) {}),
 		Selector: text(t, `"s1"`), Key: text(t, `from.domain + ".pem"`),
-		Canon: canon.Pair{Header: canon.Relaxed, Body: canon.Relaxed}, Oversign: dkim.DefaultOversign(),
+		Canon: dkim.CanonPair{Header: dkim.Relaxed, Body: dkim.Relaxed}, Oversign: dkim.DefaultOversign(),
 	}
 }
 
@@ -199,7 +195,7 @@ func TestEachMatchingSignerAddsAValidSignature(t *testing.T) {
 	dir, record := keys(t)
 	one := signer(t, dir)
 	two := signer(t, dir)
-	two.Domain, two.Identity, two.Canon.Body = text(t, `"MAIL." + from.domain`), text(t, `"x@mail.corp.example"`), canon.Simple
+	two.Domain, two.Identity, two.Canon.Body = text(t, `"MAIL." + from.domain`), text(t, `"x@mail.corp.example"`), dkim.Simple
 	other := signer(t, dir)
 	other.If = compile(t, `from.domain == "other.example"`)
 	r := &Rules{Sign: []Signer{one, two, other}}
@@ -259,7 +255,7 @@ func TestSigningErrorsBecomeRefusals(t *testing.T) {
 		change(&s)
 		return &Rules{Sign: []Signer{s}}
 	}
-	long := &store{content: "From: a@corp.example\r\nX: " + strings.Repeat("x", maxHeader) + "\r\n\r\nx\r\n"}
+	long := &store{content: "From: a@corp.example\r\nX: " + strings.Repeat("x", maxHeaderBytes) + "\r\n\r\nx\r\n"}
 	for name, c := range map[string]struct {
 		rules *Rules
 		store *store
@@ -274,7 +270,7 @@ func TestSigningErrorsBecomeRefusals(t *testing.T) {
 		"key is a folder": {with(func(s *Signer) { s.Key, s.Optional = text(t, `"."`), true }), &store{content: content}, 451},
 	} {
 		_, err := c.rules.Prepare(t.Context(), c.store.letter())
-		var refusal *Refusal
+		var refusal *PrepareError
 		if !errors.As(err, &refusal) || refusal.Reply.Code != c.code {
 			t.Errorf("%s: Prepare() = %v, want a Refusal with code %d", name, err, c.code)
 		}
@@ -283,7 +279,7 @@ func TestSigningErrorsBecomeRefusals(t *testing.T) {
 	l := broken.letter()
 	lost := errors.New("lost")
 	l.Content = io.MultiReader(strings.NewReader(content[:105]), iotest.ErrReader(lost))
-	var refusal *Refusal
+	var refusal *PrepareError
 	if _, err := with(func(*Signer) {}).Prepare(t.Context(), l); !errors.Is(err, lost) || errors.As(err, &refusal) {
 		t.Errorf("Prepare() with an unreadable body = %v, want the read error and no Refusal", err)
 	}
@@ -295,7 +291,7 @@ func TestSigningErrorsBecomeRefusals(t *testing.T) {
 
 func TestSRSAppliesToForwardedMail(t *testing.T) {
 	r := &Rules{Returns: &returnpath.Rules{
-		SRS: &srs.Rewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='},
+		SRS: &returnpath.SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='},
 		// The condition sees the reverse-path chosen by routing, not the original sender.
 		SRSIf: compile(t, `sender.address == "errors@corp.example"`),
 	}}
@@ -328,7 +324,7 @@ func TestSRSAppliesToForwardedMail(t *testing.T) {
 	r.Returns.SRSIf = compile(t, `sender.domain.substring(100) == ""`)
 	l := s.letter()
 	l.From, l.Forwarded = mail.Address{Local: "a", Domain: "corp.example"}, true
-	var refusal *Refusal
+	var refusal *PrepareError
 	if _, err := r.Prepare(t.Context(), l); !errors.As(err, &refusal) || refusal.Reply.Code != 451 {
 		t.Errorf("Prepare() with a failing condition = %v, want a Refusal with code 451", err)
 	}
@@ -359,14 +355,14 @@ func TestSealCoversOutgoingMessage(t *testing.T) {
 			if !strings.Contains(got, fmt.Sprintf("ARC-Authentication-Results: i=%d; mx.corp.example;\r\n\tarc=%s;\r\n\tspf=pass", hop, map[bool]string{true: "none", false: "pass"}[hop == 1])) {
 				t.Errorf("%s, hop %d: wrong ARC-Authentication-Results in %.1500s", name, hop, got)
 			}
-			h, err := header.Read(bufio.NewReader(strings.NewReader(got)), maxHeader)
+			h, err := header.Read(bufio.NewReader(strings.NewReader(got)), maxHeaderBytes)
 			if err != nil {
 				t.Fatal(err)
 			}
-			chain := arc.Read(h)
-			sum := canon.NewBody(canon.Relaxed)
+			chain := dkim.ReadChain(h)
+			sum := dkim.NewBodyHasher(dkim.Relaxed)
 			_, _ = io.WriteString(sum, body)
-			if status, reason, err := chain.Verify(t.Context(), h, sum.Sum(), lookup, time.Now()); status != arc.Pass || err != nil {
+			if status, reason, err := chain.Verify(t.Context(), h, sum.Sum(), lookup, time.Now()); status != dkim.ChainPass || err != nil {
 				t.Errorf("%s, hop %d: Verify() = %s, %v, %v, want pass", name, hop, status, reason, err)
 			}
 			text = got
@@ -379,7 +375,7 @@ func TestSealCoversOutgoingMessage(t *testing.T) {
 		lost.Seal = []Sealer{sealer}
 		lost.Seal[0].Lookup = func(context.Context, string) ([]string, error) { return nil, errors.New("no answer") }
 		s = &store{content: text}
-		var refusal *Refusal
+		var refusal *PrepareError
 		if _, err := lost.Prepare(t.Context(), s.letter()); !errors.As(err, &refusal) || refusal.Reply.Enhanced != "4.4.3" {
 			t.Errorf("%s: Prepare() without DNS = %v, want a Refusal with 4.4.3", name, err)
 		}
@@ -407,12 +403,12 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 	long := "X-Long:" + strings.Repeat(" a", 600) + "\r\n" // folding does not affect a relaxed signature
 	for name, c := range map[string]struct {
 		text, changed string
-		form          canon.Form
-		settings      egress.Convert
+		form          dkim.Canonicalization
+		settings      egress.Conversion
 	}{
-		"small":   {top + "\r\nGr\u00fc\u00dfe\r\n", "Content-Transfer-Encoding: quoted-printable\r\n", canon.Relaxed, egress.Convert{}},
-		"large":   {top + "\r\n" + strings.Repeat("Gr\u00fc\u00dfe, Gr\u00fc\u00dfe.\r\n", 10000), "Content-Transfer-Encoding: quoted-printable\r\n", canon.Simple, egress.Convert{}},
-		"repairs": {long + top + "\r\n" + strings.Repeat("x", 3000) + "\r\n", "Content-Transfer-Encoding: quoted-printable\r\n", canon.Simple, egress.Convert{LongLines: egress.LinesRepair}},
+		"small":   {top + "\r\nGr\u00fc\u00dfe\r\n", "Content-Transfer-Encoding: quoted-printable\r\n", dkim.Relaxed, egress.Conversion{}},
+		"large":   {top + "\r\n" + strings.Repeat("Gr\u00fc\u00dfe, Gr\u00fc\u00dfe.\r\n", 10000), "Content-Transfer-Encoding: quoted-printable\r\n", dkim.Simple, egress.Conversion{}},
+		"repairs": {long + top + "\r\n" + strings.Repeat("x", 3000) + "\r\n", "Content-Transfer-Encoding: quoted-printable\r\n", dkim.Simple, egress.Conversion{LongLines: egress.LinesRepair}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			first := *r
@@ -431,16 +427,16 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 				t.Fatalf("BrokenChain = %v, want nil and a converted message with i=2 and cv=pass: %.2000s", f.BrokenChain, got)
 			}
 			in := bufio.NewReader(strings.NewReader(got))
-			h, err := header.Read(in, maxHeader)
+			h, err := header.Read(in, maxHeaderBytes)
 			if err != nil {
 				t.Fatal(err)
 			}
-			body := canon.NewBody(canon.Relaxed)
+			body := dkim.NewBodyHasher(dkim.Relaxed)
 			if _, err := in.WriteTo(body); err != nil {
 				t.Fatal(err)
 			}
-			chain := arc.Read(h)
-			if status, reason, err := chain.Verify(t.Context(), h, body.Sum(), lookup, time.Now()); status != arc.Pass || err != nil {
+			chain := dkim.ReadChain(h)
+			if status, reason, err := chain.Verify(t.Context(), h, body.Sum(), lookup, time.Now()); status != dkim.ChainPass || err != nil {
 				t.Errorf("Verify() of the outgoing message = %s, %v, %v, want pass", status, reason, err)
 			}
 			// A chain that was already broken stays broken.

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // ReturnPath returns the reverse-path that Prepare would choose for l. It does not read the content.
 func (r *Rules) ReturnPath(l Input) (mail.Address, error) { return r.returnPath(&l) }
 
-// Plan describes what Prepare would do to a message's header, apart from Input.Add and Input.Remove.
-type Plan struct {
+// HeaderPlan describes what Prepare would do to a message's header, apart from Input.Add and Input.Remove.
+type HeaderPlan struct {
 	// Rewritten lists the fields that rewrites and edits change or add, in their new form.
 	Rewritten []string
 	// Signatures describes each DKIM signature and the ARC seal. Equal descriptions mean equal parameters.
@@ -25,7 +25,7 @@ type Plan struct {
 
 // PlanHeader applies the rules to l without signing anything. It reads only the header of l.Content, and only if
 // a rule needs it. Its errors are those of Prepare.
-func (r *Rules) PlanHeader(ctx context.Context, l Input) (p Plan, err error) {
+func (r *Rules) PlanHeader(ctx context.Context, l Input) (p HeaderPlan, err error) {
 	d := draft{Input: l}
 	list, last, err := r.applyRules(ctx, &d)
 	if err != nil {
@@ -83,7 +83,7 @@ type SigningKey struct {
 
 // SigningKey returns the key for a message with the variables f, regardless of the signer's condition. It returns
 // false if the signer would skip the message.
-func (s *Signer) SigningKey(f *policy.Facts) (SigningKey, bool, error) {
+func (s *Signer) SigningKey(f *policy.Input) (SigningKey, bool, error) {
 	c, ok, err := s.evaluate(f)
 	if err != nil || !ok {
 		return SigningKey{}, false, err

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
+	"quorumta/policy/rewrite"
 )
 
 func rewriting(t *testing.T, condition, to string) rewrite.Rules {
@@ -55,7 +55,7 @@ func TestAddressesAreRewrittenBeforeSigning(t *testing.T) {
 	}
 	r.Rewrites = rewriting(t, "", "address.local")
 	_, err := r.Prepare(t.Context(), s.letter())
-	var refusal *Refusal
+	var refusal *PrepareError
 	if !errors.As(err, &refusal) || refusal.Reply.Enhanced != "4.3.5" || !strings.Contains(err.Error(), "rewrite rule canonical, a@old.example") {
 		t.Errorf("Prepare() with an invalid rewrite = %v, want a 4.3.5 Refusal naming the rule", err)
 	}

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"quorumta/internal/security/mailauth/arc"
-	"quorumta/internal/security/mailauth/canon"
-	"quorumta/internal/security/mailauth/dkim"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/security/dkim"
 )
 
 // Sealer configures an ARC seal. The embedded Signer supplies the condition and the key.
@@ -19,14 +17,14 @@ type Sealer struct {
 	// appears in the seal.
 	Servers []string
 	// Lookup fetches the public keys of earlier seals.
-	Lookup arc.Lookup
+	Lookup dkim.TXTLookup
 }
 
 // seal is an ARC seal to be added, with the chain that the message arrived with.
 type seal struct {
 	plannedSignature
 	*Sealer
-	chain arc.Chain
+	chain dkim.Chain
 	// original is the header before our changes, which earlier seals cover.
 	original header.Header
 	// body is the hash of the original body in the chain's canonicalization, or nil if the body is unchanged.
@@ -65,7 +63,7 @@ func (s *seal) readArrivedChain(d *draft) error {
 		if d.original != nil {
 			s.original = d.original
 		}
-		s.chain = arc.Read(s.original)
+		s.chain = dkim.ReadChain(s.original)
 		return nil
 	}
 	content, err := d.stored.open()
@@ -78,12 +76,12 @@ func (s *seal) readArrivedChain(d *draft) error {
 		return err
 	}
 	s.original = stored.header
-	s.chain = arc.Read(stored.header)
+	s.chain = dkim.ReadChain(stored.header)
 	form, ok := s.chain.Body()
 	if !ok {
 		return nil
 	}
-	body := canon.NewBody(form)
+	body := dkim.NewBodyHasher(form)
 	if _, err := stored.source.WriteTo(body); err != nil {
 		return fmt.Errorf("cannot read the message content: %w", err)
 	}
@@ -92,8 +90,8 @@ func (s *seal) readArrivedChain(d *draft) error {
 }
 
 // bodyForms returns the canonicalizations in which the seal needs the hash of the outgoing body.
-func (s *seal) bodyForms() []canon.Form {
-	forms := []canon.Form{s.Signature.Canon.Body}
+func (s *seal) bodyForms() []dkim.Canonicalization {
+	forms := []dkim.Canonicalization{s.Signature.Canon.Body}
 	if form, ok := s.chain.Body(); ok && s.body == nil {
 		forms = append(forms, form)
 	}
@@ -102,22 +100,22 @@ func (s *seal) bodyForms() []canon.Form {
 
 // buildSet verifies the existing chain and returns the new ARC set for header h. sums holds the hashes of the
 // outgoing body.
-func (s *seal) buildSet(ctx context.Context, h header.Header, sums map[canon.Form][]byte, d *draft) (header.Header, error) {
+func (s *seal) buildSet(ctx context.Context, h header.Header, sums map[dkim.Canonicalization][]byte, d *draft) (header.Header, error) {
 	body := s.body
 	if form, ok := s.chain.Body(); ok && body == nil {
 		body = sums[form]
 	}
 	found, reason, err := s.chain.Verify(ctx, s.original, body, s.Lookup, d.Now)
 	if err != nil {
-		return nil, &Refusal{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "temporary failure looking up a key of the message's ARC chain"}, err}
+		return nil, &PrepareError{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "temporary failure looking up a key of the message's ARC chain"}, err}
 	}
 	// Extend the outgoing chain, from which fields may have been removed.
-	out := arc.Read(h)
-	if left, broken := out.CheckStructure(); left != arc.Pass {
+	out := dkim.ReadChain(h)
+	if left, broken := out.CheckStructure(); left != dkim.ChainPass {
 		found = left
 		reason = broken
 	}
-	set, err := out.Seal(h, found, sums[s.Signature.Canon.Body], s.Servers[0], arc.Results(s.original, s.Servers), s.Signature, d.Now)
+	set, err := out.Seal(h, found, sums[s.Signature.Canon.Body], s.Servers[0], dkim.TrustedAuthResults(s.original, s.Servers), s.Signature, d.Now)
 	switch {
 	case errors.Is(err, dkim.ErrNoAuthor): // From was removed
 		return nil, nil

@@ -11,21 +11,19 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/taint"
-	"quorumta/internal/security/mailauth/canon"
-	"quorumta/internal/security/mailauth/dkim"
-	"quorumta/internal/security/mailauth/keyfile"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/policy/taint"
+	"quorumta/security/dkim"
 )
 
 // Keys caches DKIM private keys by file name.
-type Keys = keyfile.Store[*dkim.Key]
+type Keys = dkim.KeyFileCache[*dkim.Key]
 
-// Groups returns the groups of policy variables that a Signer's expressions may use: those that are the same
+// SignerVariableGroups returns the groups of policy variables that a Signer's expressions may use: those that are the same
 // for all recipients of a message.
-func Groups() []string { return []string{"client", "sender", "message", "from"} }
+func SignerVariableGroups() []string { return []string{"client", "sender", "message", "from"} }
 
 // Signer configures one DKIM signature.
 type Signer struct {
@@ -43,7 +41,7 @@ type Signer struct {
 	Optional bool
 	// Staged, unless nil, skips the signature until its key is published in DNS.
 	Staged         *Publications
-	Canon          canon.Pair
+	Canon          dkim.CanonPair
 	Sign, Oversign []string
 	Expire         time.Duration
 }
@@ -83,7 +81,7 @@ func (r *Rules) selectSignatures(d *draft) ([]plannedSignature, error) {
 // domain or of a domain above it. A rule that fails, for example because its key is missing, signs nothing.
 func (r *Rules) SignsReport(author mail.Address) bool {
 	author.Domain = strings.ToLower(author.Domain)
-	facts := &policy.Facts{Report: true, Recipients: 1}
+	facts := &policy.Input{Report: true, Recipients: 1}
 	facts.Author = func() mail.Address { return author }
 	for i := range r.Sign {
 		if matches, err := r.Sign[i].If.Eval(facts); err != nil || !matches {
@@ -123,11 +121,11 @@ func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
 
 // evaluate evaluates the signer's expressions and loads its key. It returns false if an optional key is
 // missing or the domain is empty.
-func (s *Signer) evaluate(f *policy.Facts) (plannedSignature, bool, error) {
+func (s *Signer) evaluate(f *policy.Input) (plannedSignature, bool, error) {
 	c := plannedSignature{name: s.Name, staged: s.Staged, Signature: dkim.Signature{Canon: s.Canon, Sign: s.Sign, Oversign: s.Oversign, Expire: s.Expire}}
 	path, err := s.Key.Marked(f)
 	if err == nil {
-		path, err = taint.Path(path)
+		path, err = taint.SafePath(path)
 	}
 	if err != nil {
 		return c, false, err
@@ -188,7 +186,7 @@ const maxBufferedBody = 64 << 10
 // sign returns the ARC set and DKIM signatures to prepend to the header. It reads the body once, and buffers
 // it in f if it is small.
 func (d *draft) sign(ctx context.Context, list []plannedSignature, s *seal, f *Prepared) (header.Header, error) {
-	var forms []canon.Form
+	var forms []dkim.Canonicalization
 	for i := range list {
 		forms = append(forms, list[i].Canon.Body)
 	}
@@ -216,12 +214,12 @@ func (d *draft) sign(ctx context.Context, list []plannedSignature, s *seal, f *P
 }
 
 // hashBody reads the body once and returns its hash in each canonicalization. It buffers a small body in f.
-func (d *draft) hashBody(forms []canon.Form, f *Prepared) (map[canon.Form][]byte, error) {
-	bodies := map[canon.Form]*canon.Body{}
+func (d *draft) hashBody(forms []dkim.Canonicalization, f *Prepared) (map[dkim.Canonicalization][]byte, error) {
+	bodies := map[dkim.Canonicalization]*dkim.BodyHasher{}
 	var writers []io.Writer
 	for _, form := range forms {
 		if bodies[form] == nil {
-			bodies[form] = canon.NewBody(form)
+			bodies[form] = dkim.NewBodyHasher(form)
 			writers = append(writers, bodies[form])
 		}
 	}
@@ -234,7 +232,7 @@ func (d *draft) hashBody(forms []canon.Form, f *Prepared) (map[canon.Form][]byte
 	if _, err := d.source.WriteTo(io.MultiWriter(writers...)); err != nil {
 		return nil, fmt.Errorf("cannot read the message content: %w", err)
 	}
-	sums := map[canon.Form][]byte{}
+	sums := map[dkim.Canonicalization][]byte{}
 	for form, b := range bodies {
 		sums[form] = b.Sum()
 	}

@@ -9,9 +9,8 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"quorumta/internal/security/mailauth/arc"
-	"quorumta/internal/security/mailauth/dkim"
 	"quorumta/mail"
+	"quorumta/security/dkim"
 )
 
 const (
@@ -27,8 +26,8 @@ const (
 
 // Publications tracks which staged DKIM keys are published in DNS. It is safe for concurrent use.
 type Publications struct {
-	// Lookup returns the TXT records of a name, or arc.ErrNoRecord.
-	Lookup arc.Lookup
+	// Lookup returns the TXT records of a name, or dkim.ErrNoRecord.
+	Lookup dkim.TXTLookup
 
 	flights singleflight.Group
 	mu      sync.Mutex // guards known
@@ -82,7 +81,7 @@ func (p *Publications) lookUp(ctx context.Context, name, record string) publicat
 	defer cancel()
 	texts, err := p.Lookup(ctx, name)
 	switch {
-	case err != nil && !errors.Is(err, arc.ErrNoRecord):
+	case err != nil && !errors.Is(err, dkim.ErrNoRecord):
 		return publication{err: err, until: time.Now().Add(recheckMissing)}
 	case len(texts) == 0 || slices.ContainsFunc(texts, func(text string) bool { return dkim.CompareRecords(text, record) != nil }):
 		return publication{until: time.Now().Add(recheckMissing)}
@@ -127,7 +126,7 @@ func dropUnpublished(ctx context.Context, list []plannedSignature) ([]plannedSig
 	})
 	for domain, err := range unknown {
 		if !slices.ContainsFunc(list, func(s plannedSignature) bool { return s.Domain == domain }) {
-			return nil, &Refusal{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "temporary DNS failure while checking that the staged DKIM key of " + domain + " is published"}, err}
+			return nil, &PrepareError{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "temporary DNS failure while checking that the staged DKIM key of " + domain + " is published"}, err}
 		}
 	}
 	return list, nil

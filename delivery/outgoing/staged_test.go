@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/security/mailauth/arc"
+	"quorumta/security/dkim"
 )
 
 // A staged key signs only while DNS has it. A failed lookup changes nothing, and defers mail that would be unsigned.
@@ -28,7 +28,7 @@ func TestStagedKey(t *testing.T) {
 		}}
 		both, alone := &Rules{Sign: []Signer{active, staged}}, &Rules{Sign: []Signer{staged}}
 		_, refused := alone.Prepare(t.Context(), (&store{content: content}).letter())
-		if r, ok := errors.AsType[*Refusal](refused); !ok || r.Reply.Code != 451 {
+		if r, ok := errors.AsType[*PrepareError](refused); !ok || r.Reply.Code != 451 {
 			t.Errorf("with an unknown key alone, Prepare() = %v, want a deferral", refused)
 		}
 		for i, step := range []struct {
@@ -38,12 +38,12 @@ func TestStagedKey(t *testing.T) {
 			signs bool
 		}{
 			{nil, down, 0, false},
-			{nil, arc.ErrNoRecord, recheckMissing, false},
+			{nil, dkim.ErrNoRecord, recheckMissing, false},
 			{[]string{other}, nil, recheckMissing, false},
 			{[]string{record, other}, nil, recheckMissing, false},
 			{[]string{record}, nil, recheckMissing, true},
 			{nil, down, recheckPublished, true},
-			{nil, arc.ErrNoRecord, recheckMissing, false},
+			{nil, dkim.ErrNoRecord, recheckMissing, false},
 			{[]string{record}, nil, 0, true},
 		} {
 			texts, err = step.texts, step.err
@@ -58,7 +58,7 @@ func TestStagedKey(t *testing.T) {
 			if verified := len(verify(t, got, record)); f.Keys != want || verified != f.Signatures {
 				t.Errorf("step %d: signed with %q and verified %d, want %q", i, f.Keys, verified, want)
 			}
-			if step.err == arc.ErrNoRecord {
+			if step.err == dkim.ErrNoRecord {
 				if _, got = prepare(t, alone, (&store{content: content}).letter()); got != content {
 					t.Errorf("an unpublished key changed the message:\n%s", got)
 				}

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
 )
 
 // An empty result leaves the address unchanged.
@@ -47,7 +47,7 @@ func TestTransportRulesSeeTheResultOfGeneralRules(t *testing.T) {
 		l := (&store{content: "From: a@old.example\r\n\r\nx\r\n"}).letter()
 		l.Transport = transport
 		to := []mail.Recipient{{Address: mail.Address{Local: "to", Domain: "old.example"}}}
-		err := r.RewriteRecipients(transport, to, func(int) *policy.Facts { return l.Facts }, false)
+		err := r.RewriteRecipients(transport, to, func(int) *policy.Input { return l.Facts }, false)
 		if _, got := prepare(t, r, l); err != nil || got != "From: "+want[0]+"\r\n\r\nx\r\n" || to[0].Address.String() != want[1] {
 			t.Errorf("%s: got %q to %v, %v; want %v", transport, got, to, err, want)
 		}

@@ -10,28 +10,28 @@ import (
 	"quorumta/queue/event"
 )
 
-// maxHeader limits how much of a message is read for router conditions, in octets.
-const maxHeader = 64 << 10
+// maxHeaderBytes limits how much of a message is read for router conditions, in octets.
+const maxHeaderBytes = 64 << 10
 
 // Opener opens the content of messages.
 type Opener interface {
 	Open(a *event.Accepted) (io.ReadCloser, error)
 }
 
-// Header returns a function that yields the message's header fields, including the edits made at acceptance.
+// HeaderLoader returns a function that yields the message's header fields, including the edits made at acceptance.
 // The function reads the message once, on its first call, and at most 64 KB of it.
-func Header(from Opener, a *event.Accepted) func() (map[string]string, error) {
+func HeaderLoader(from Opener, a *event.Accepted) func() (map[string]string, error) {
 	return sync.OnceValues(func() (map[string]string, error) {
 		content, err := from.Open(a)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the message's header: %w", err)
 		}
 		defer content.Close()
-		text, err := io.ReadAll(io.LimitReader(header.Edited(content, a.Header), maxHeader))
+		text, err := io.ReadAll(io.LimitReader(header.ApplyEdits(content, a.Header), maxHeaderBytes))
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the message's header: %w", err)
 		}
-		if len(text) == maxHeader { // drop a partial last line
+		if len(text) == maxHeaderBytes { // drop a partial last line
 			text = text[:bytes.LastIndexByte(text, '\n')+1]
 		}
 		return header.ValuesByName(text), nil

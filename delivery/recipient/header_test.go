@@ -36,7 +36,7 @@ func (r *reader) Read(b []byte) (int, error) {
 func TestHeaderIsReadLazilyOnceWithEdits(t *testing.T) {
 	c := content{text: "X-Team: sales\r\nx-team: north\r\n folded\r\n\r\nX-Body: no\r\n"}
 	added := "X-Spam: yes\r\n"
-	fields := Header(&c, &event.Accepted{Header: []mail.HeaderEdit{{At: 0, Cut: 15, Was: "X-Team", Put: added}}})
+	fields := HeaderLoader(&c, &event.Accepted{Header: []mail.HeaderEdit{{At: 0, Cut: 15, Was: "X-Team", Put: added}}})
 	if c.opened != 0 {
 		t.Error("the content was opened before the header was needed")
 	}
@@ -49,11 +49,11 @@ func TestHeaderIsReadLazilyOnceWithEdits(t *testing.T) {
 		t.Errorf("the content was opened %d times, want 1", c.opened)
 	}
 	long := content{text: "A: 1\r\nB: " + strings.Repeat("x", 1<<20) + "\r\nC: 2\r\n"}
-	if got, err := Header(&long, &event.Accepted{})(); err != nil || got["a"] != "1" || len(got) != 1 || long.read > maxHeader {
+	if got, err := HeaderLoader(&long, &event.Accepted{})(); err != nil || got["a"] != "1" || len(got) != 1 || long.read > maxHeaderBytes {
 		t.Errorf("got %d fields after reading %d octets, error %v, want 1 field within maxHeader", len(got), long.read, err)
 	}
 	broken := content{err: errors.New("damaged")}
-	if _, err := Header(&broken, &event.Accepted{})(); err == nil || !strings.Contains(err.Error(), "damaged") {
+	if _, err := HeaderLoader(&broken, &event.Accepted{})(); err == nil || !strings.Contains(err.Error(), "damaged") {
 		t.Errorf("Header() of damaged content = %v, want that error", err)
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"net/netip"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/policy"
+	"quorumta/policy"
 	"quorumta/queue/state"
 )
 
-// Request returns the routing request for recipient n of m. fields is the result of Header.
-func Request(m *state.Message, n uint32, fields func() (map[string]string, error)) route.Request {
+// RoutingRequest returns the routing request for recipient n of m. fields is the result of HeaderLoader.
+func RoutingRequest(m *state.Message, n uint32, fields func() (map[string]string, error)) route.Request {
 	r := &m.Recipients[n]
 	q := route.Request{Facts: PolicyVariables(m, n), Hosts: m.HostsOf(n), Item: r.Item}
 	q.Facts.Header = fields
@@ -34,14 +34,14 @@ func ancestors(m *state.Message, n uint32) (list []policy.Ancestor) {
 }
 
 // PolicyVariables returns the policy variables for recipient n of m.
-func PolicyVariables(m *state.Message, n uint32) *policy.Facts {
+func PolicyVariables(m *state.Message, n uint32) *policy.Input {
 	a := &m.Accepted
 	handling := m.Handling(n)
 	ip, err := netip.ParseAddr(a.Client.IP)
 	if err != nil {
 		ip = netip.Addr{} // locally generated DSNs have no client
 	}
-	return &policy.Facts{
+	return &policy.Input{
 		ClientIP:    ip,
 		ClientName:  a.Client.Name,
 		Helo:        a.Client.Helo,

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
 // RuleResult is the result of matching one rule against an error.
@@ -39,7 +39,7 @@ func (rule *Rule) match(e *Error) RuleResult {
 	if len(rule.Errors) > 0 && !slices.ContainsFunc(rule.Errors, func(p Pattern) bool { return p.matches(e) }) {
 		return RuleResult{rule.Name, RuleSkipped, rule.errorMismatchReason()}
 	}
-	matches, err := rule.If.Eval(&policy.Facts{Sender: e.Sender, Rcpt: e.Recipient})
+	matches, err := rule.If.Eval(&policy.Input{Sender: e.Sender, Rcpt: e.Recipient})
 	switch {
 	case err != nil:
 		return RuleResult{rule.Name, RuleFailed, "if: " + err.Error()}

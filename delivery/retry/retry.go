@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 )
 

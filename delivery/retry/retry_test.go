@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 )
 

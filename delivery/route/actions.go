@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/taint"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/taint"
 )
 
 // RecipientSettings holds the settings that a router attaches to the recipients it takes, for use by transports and DSNs.
@@ -26,7 +26,7 @@ type RecipientSettings struct {
 }
 
 // eval evaluates the settings for one recipient. An error indicates a configuration problem.
-func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
+func (s *RecipientSettings) eval(f *policy.Input) (mail.Handling, error) {
 	h := mail.Handling{Remove: s.Remove}
 	if s.Errors != nil {
 		text, err := s.Errors.Marked(f)
@@ -35,7 +35,7 @@ func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
 		}
 		a, err := taint.ParseAddress(text)
 		if err != nil || (a.Domain == "" && !a.IsNull()) {
-			return h, fmt.Errorf("errors_to: %q is not a valid mail address", taint.Plain(text))
+			return h, fmt.Errorf("errors_to: %q is not a valid mail address", taint.Unmark(text))
 		}
 		h.Errors = &a
 	}
@@ -48,10 +48,10 @@ func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
 			continue
 		}
 		if name, _, _ := strings.Cut(text, ":"); taint.IsTainted(name) {
-			return h, fmt.Errorf("headers_add: the header name %q is built from message data, which is not allowed; use a fixed name", taint.Plain(name))
+			return h, fmt.Errorf("headers_add: the header name %q is built from message data, which is not allowed; use a fixed name", taint.Unmark(name))
 		}
-		text = taint.Plain(text)
-		if err := CheckField(text); err != nil {
+		text = taint.Unmark(text)
+		if err := checkHeaderField(text); err != nil {
 			return h, fmt.Errorf("headers_add: %w", err)
 		}
 		h.Add = append(h.Add, text)
@@ -64,9 +64,9 @@ func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
 	return h, nil
 }
 
-// CheckField verifies that text is a header field on a single line, so that client input cannot inject another
+// checkHeaderField verifies that text is a header field on a single line, so that client input cannot inject another
 // field (RFC 5322, section 2.2).
-func CheckField(text string) error {
+func checkHeaderField(text string) error {
 	name, _, ok := strings.Cut(text, ":")
 	if !ok || !isFieldName(name) {
 		return fmt.Errorf(`invalid header %q; expected "Name: value"`, text)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
 // Affix lists the prefixes and suffixes that a local-part may have, such as "+folder" in user+folder. The
@@ -40,7 +40,7 @@ func (a *Affix) validate() error {
 
 // strip returns f with the prefix and suffix removed from the recipient, or false if a required one is
 // missing.
-func (a *Affix) strip(f *policy.Facts) (*policy.Facts, bool) {
+func (a *Affix) strip(f *policy.Input) (*policy.Input, bool) {
 	if len(a.Prefixes) == 0 && len(a.Suffixes) == 0 {
 		return f, true
 	}
@@ -112,7 +112,7 @@ func suffixLength(local string, suffixes []string) int {
 
 // VariablesFor returns f as the named router's expressions see it, without prefix and suffix. It returns f unchanged
 // if the router does not exist or does not match.
-func (t *Table) VariablesFor(router string, f *policy.Facts) *policy.Facts {
+func (t *Table) VariablesFor(router string, f *policy.Input) *policy.Input {
 	if i, ok := t.index[router]; ok {
 		if stripped, ok := t.routers[i].Affix.strip(f); ok {
 			return stripped

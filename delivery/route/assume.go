@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/security/tlspolicy"
 )
 
 // Assumption describes a router that takes a recipient provided that its hosts resolve.
@@ -25,7 +25,7 @@ type Assumption struct {
 // upstreams have only their TLS and Demand.
 func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 	if err := w.assume(Assumption{r.Name, rcpt, r.MX, r.Find.mayPass()}); err != nil {
-		return deferred(r.Name, "4.3.5", err.Error())
+		return deferDecision(r.Name, "4.3.5", err.Error())
 	}
 	via := w.described[r]
 	if via == "" { // the router was built by evalHostTemplates
@@ -120,6 +120,6 @@ func (r *router) describe() string {
 
 // EachFinalDecision routes a recipient through all aliases and calls f with each final decision. An alias that discards the
 // mail is reported with the kind Expand.
-func (t *Table) EachFinalDecision(ctx context.Context, facts *policy.Facts, f func(Request, Decision)) error {
+func (t *Table) EachFinalDecision(ctx context.Context, facts *policy.Input, f func(Request, Decision)) error {
 	return (&preview{end: f}).follow(ctx, t, Request{Facts: facts})
 }

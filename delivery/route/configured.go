@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
 // ConfiguredHop is a host or a local transport that a router names, and that does not depend on the mail.
@@ -21,7 +21,7 @@ type ConfiguredHop struct {
 
 // ConfiguredHops returns the hops of all routers whose condition can match, including upstreams and fallback hosts.
 // p says what is known about the mail.
-func (t *Table) ConfiguredHops(ctx context.Context, p policy.Partial) (hops []ConfiguredHop) {
+func (t *Table) ConfiguredHops(ctx context.Context, p policy.PartialEvaluator) (hops []ConfiguredHop) {
 	for i := range t.routers {
 		r := &t.routers[i]
 		if canMatch, _ := p.Condition(r.If.String()); !canMatch {
@@ -42,7 +42,7 @@ func (t *Table) ConfiguredHops(ctx context.Context, p policy.Partial) (hops []Co
 }
 
 // hopsOfEntry returns the hops that one entry in the host list of r stands for.
-func (t *Table) hopsOfEntry(ctx context.Context, r router, entry string, f *policy.Facts) (hops []ConfiguredHop) {
+func (t *Table) hopsOfEntry(ctx context.Context, r router, entry string, f *policy.Input) (hops []ConfiguredHop) {
 	if len(r.Find.Fallback) > 0 {
 		r.key += " or " + strings.Join(r.Find.Fallback, ",") // a suspension may name the key of the whole destination
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/dns/dnstest"
-	"quorumta/internal/test/testenv"
+	"quorumta/dns/dnstest"
+	"quorumta/internal/testenv"
 )
 
 // mailZones are the test zones under the top-level domain "example".
@@ -231,8 +231,8 @@ func routersLikeExims(t *testing.T) []Router {
 		Router
 	}{
 		{"mx", mx(HostOptions{})},
-		{"selfdefer", mx(HostOptions{Self: ActDefer})},
-		{"selfpass", mx(HostOptions{Self: ActPass})},
+		{"selfdefer", mx(HostOptions{Self: ActionDefer})},
+		{"selfpass", mx(HostOptions{Self: ActionPass})},
 		{"ignore", mx(HostOptions{Ignore: func(a netip.Addr) bool {
 			return slices.ContainsFunc(private, func(p netip.Prefix) bool { return p.Contains(a) })
 		}})},
@@ -242,12 +242,12 @@ func routersLikeExims(t *testing.T) []Router {
 		{"faildefer", mx(HostOptions{FailDefer: below})},
 		{"srv", mx(HostOptions{SRV: "smtp"})},
 		{"second", declining(mx(HostOptions{Secondary: true}))},
-		{"pass", mx(HostOptions{Timeout: ActPass})},
-		{"decline", declining(mx(HostOptions{NotFound: ActDecline}))},
+		{"pass", mx(HostOptions{Timeout: ActionPass})},
+		{"decline", declining(mx(HostOptions{NotFound: ActionDecline}))},
 		{"hosts", hosts(HostOptions{}, "b.good.example", "c.good.example:2525", "198.51.100.77:2626")},
 		{"hostmx", hosts(HostOptions{}, "two.good.example/mx")},
 		{"hostgone", hosts(HostOptions{}, "nowhere.good.example")},
-		{"hostdecline", hosts(HostOptions{NotFound: ActDecline}, "nowhere.good.example")},
+		{"hostdecline", hosts(HostOptions{NotFound: ActionDecline}, "nowhere.good.example")},
 		{"hostsome", hosts(HostOptions{}, "nowhere.good.example", "a.good.example")},
 		{"hostlame", hosts(HostOptions{}, "mx.broken.example")},
 		{"suffix", Router{Hosts: [][]string{{"a.good.example"}}, Affix: Affix{Suffixes: []string{"-request", "+*"}}}},
@@ -257,7 +257,7 @@ func routersLikeExims(t *testing.T) []Router {
 		{"copy", Router{Redirect: &Redirect{Data: text(t, `"mx@good.example, mx@missing.good.example"`), Unseen: true}}},
 	} {
 		r.Name, r.If = r.name, condition(t, fmt.Sprintf("rcpt.local == %q", r.name))
-		if r.Find.Timeout == ActPass || r.Find.Self == ActPass {
+		if r.Find.Timeout == ActionPass || r.Find.Self == ActionPass {
 			r.Flow.Pass = "last"
 		}
 		routers = append(routers, r.Router)
@@ -267,7 +267,7 @@ func routersLikeExims(t *testing.T) []Router {
 
 // Both query real name servers. The exim column lists the intended differences.
 func TestRoutingMatchesExim(t *testing.T) {
-	testenv.Program(t, "exim4-daemon-light", "exim4")
+	testenv.RequireProgram(t, "exim4-daemon-light", "exim4")
 	servers := dnstest.Start(t, mailZones...)
 	table, err := New(Options{
 		Hostname: "relay.example", Resolver: resolver(t, "@ A 192.0.2.1", servers.Resolver), Routers: routersLikeExims(t),
@@ -417,7 +417,7 @@ func endAsExim(want string) string {
 // routeWithExim returns the results of exim -bt for addresses, using servers as the resolver.
 func routeWithExim(t *testing.T, servers *dnstest.Servers, addresses []string) map[string]string {
 	t.Helper()
-	program := testenv.Program(t, "exim4-daemon-light", "exim4")
+	program := testenv.RequireProgram(t, "exim4-daemon-light", "exim4")
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "exim.conf")
 	if err := os.WriteFile(conf, fmt.Appendf(nil, eximRouters, program, dir), 0o644); err != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/internal/security/tlspolicy"
+	"quorumta/security/tlspolicy"
 )
 
 // selectingFields only decide which router takes a recipient, and which hosts it finds.

@@ -19,7 +19,7 @@ func (w *walk) rewriteGenerated() Decision {
 	}
 	to, rules, err := w.rewrite(w.Facts, w.Facts.Rcpt)
 	if err != nil {
-		return deferred(rewriteStep, "4.3.5", err.Error())
+		return deferDecision(rewriteStep, "4.3.5", err.Error())
 	}
 	if to == w.Facts.Rcpt {
 		return Decision{Kind: decline}

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 func TestGeneratedMailIsRewrittenOnce(t *testing.T) {
-	rewrite := func(_ *policy.Facts, a mail.Address) (mail.Address, []string, error) {
+	rewrite := func(_ *policy.Input, a mail.Address) (mail.Address, []string, error) {
 		switch a.Domain {
 		case "broken.example":
 			return a, nil, errors.New("the table is unavailable")
@@ -26,8 +26,8 @@ func TestGeneratedMailIsRewrittenOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bounce := func(local, domain string) *policy.Facts {
-		return &policy.Facts{Report: true, Rcpt: mail.Address{Local: local, Domain: domain}}
+	bounce := func(local, domain string) *policy.Input {
+		return &policy.Input{Report: true, Rcpt: mail.Address{Local: local, Domain: domain}}
 	}
 	customer := bounce("ann", "else.example")
 	for name, test := range map[string]struct {
@@ -40,7 +40,7 @@ func TestGeneratedMailIsRewrittenOnce(t *testing.T) {
 		"its result":    {Request{Facts: bounce("ann-qa", "else.example"), Ancestors: []Ancestor{{customer.Rcpt, rewriteStep}}}, Expand, "bounces into ann-qa@else.example"},
 		"no match":      {Request{Facts: bounce("ann", "corp.example")}, Expand, "bounces into ann@corp.example"},
 		"failing rule":  {Request{Facts: bounce("ann", "broken.example")}, Defer, "unavailable"},
-		"client's mail": {Request{Facts: &policy.Facts{Rcpt: customer.Rcpt}}, Deliver, "maildir"},
+		"client's mail": {Request{Facts: &policy.Input{Rcpt: customer.Rcpt}}, Deliver, "maildir"},
 	} {
 		if d := table.Route(t.Context(), test.Request); d.Kind != test.kind || !strings.Contains(formatDecision(d), test.want) {
 			t.Errorf("%s: got %s, want %s", name, formatDecision(d), test.want)

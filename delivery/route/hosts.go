@@ -11,8 +11,8 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"quorumta/internal/dns"
-	"quorumta/internal/security/tlspolicy"
+	"quorumta/dns"
+	"quorumta/security/tlspolicy"
 )
 
 const (
@@ -150,17 +150,17 @@ func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
 	case errors.Is(err, dns.ErrTemporary):
-		return r.Find.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the hosts of router "+r.Name))
+		return r.Find.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the hosts of router "+r.Name))
 	case loop != "":
-		return r.Find.Self.override(deferred(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
+		return r.Find.Self.override(deferDecision(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
 	case excluded:
-		return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses (ignore_target_hosts); fix its configuration"))
+		return r.Find.NotFound.override(deferDecision(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses (ignore_target_hosts); fix its configuration"))
 	case ignored:
-		return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
+		return r.Find.NotFound.override(deferDecision(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
 	case r.Name == OverrideName:
-		return deferred(r.Name, "4.3.5", "the host to which this mail was rerouted does not exist; reroute it again, or undo the reroute with --clear")
+		return deferDecision(r.Name, "4.3.5", "the host to which this mail was rerouted does not exist; reroute it again, or undo the reroute with --clear")
 	}
-	return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
+	return r.Find.NotFound.override(deferDecision(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
 }
 
 // expandMX replaces each "name/mx" endpoint with the name's mail exchangers. The error explains missing hosts,
@@ -219,7 +219,7 @@ func markExchangers(ranks [][]endpoint, of endpoint) {
 func (r *Router) newTarget(key string) Target {
 	return Target{
 		Key: key, TLS: r.TLS, Transport: r.Transport, Trace: r.Trace,
-		Demand: tlspolicy.Demand{DANE: r.Demand.DANE},
+		Demand: tlspolicy.Requirements{DANE: r.Demand.DANE},
 	}
 }
 
@@ -252,7 +252,7 @@ func (t *Table) resolveHosts(ctx context.Context, groups [][]endpoint) ([]Host, 
 	type found struct {
 		endpoint
 		group int
-		dns.Named
+		dns.HostResult
 		err error
 	}
 	var list []found
@@ -274,7 +274,7 @@ func (t *Table) resolveHosts(ctx context.Context, groups [][]endpoint) ([]Host, 
 		}
 		lookups.Go(func() {
 			if f.configured {
-				f.Named, f.err = t.resolver.LookupNamed(ctx, f.name)
+				f.HostResult, f.err = t.resolver.LookupNamed(ctx, f.name)
 			} else {
 				f.Addrs, _, f.err = t.resolver.LookupHost(ctx, f.name)
 			}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"quorumta/internal/system/hopname"
+	"quorumta/internal/netutil"
 )
 
 // Location says which next hops would get a recipient. It is zero if none would, as for an alias.
@@ -39,7 +39,7 @@ func (t *Table) Locate(ctx context.Context, q Request) Location {
 	case d.Kind != Deliver:
 		return Location{Unresolved: d.IsUnresolved()}
 	case r == nil || r.Name != d.Router: // a command or a file
-		return Location{Router: d.Router, Hops: []string{hopname.Of(d.Target.Key)}}
+		return Location{Router: d.Router, Hops: []string{netutil.NextHopKey(d.Target.Key)}}
 	case r.MX:
 		return Location{Router: r.Name, MX: true}
 	}

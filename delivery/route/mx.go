@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/dns"
+	"quorumta/dns"
 )
 
 // routeByMX routes to the domain's mail exchangers (RFC 5321, section 5.1).
@@ -16,15 +16,15 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 		return t.routeByLiteral(r, domain)
 	}
 	if domain == "" {
-		return failed(r.Name, 550, "5.1.3", "the address has no domain")
+		return failDecision(r.Name, 550, "5.1.3", "the address has no domain")
 	}
 	f := &r.Find
 	found, d := t.lookupMailHosts(ctx, r, domain)
 	if found == nil {
 		return d
 	}
-	back := failed(r.Name, 554, "5.4.6", "the MX of "+domain+" points back to this relay, which has no other route for it")
-	second := declined(r.Name, "this relay is not a secondary MX for "+domain)
+	back := failDecision(r.Name, 554, "5.4.6", "the MX of "+domain+" points back to this relay, which has no other route for it")
+	second := declineDecision(r.Name, "this relay is not a secondary MX for "+domain)
 	switch {
 	case len(found.groups) == 0 && f.Secondary:
 		return second
@@ -51,20 +51,20 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
 	case errors.Is(err, dns.ErrTemporary):
-		return f.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the mail hosts of "+domain)).markBogus(domain, err)
+		return f.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the mail hosts of "+domain)).markBogus(domain, err)
 	case loop != "":
 		back.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
 		return f.Self.override(back)
 	case excluded && found.implicit: // the sender may be untrusted, so these replies name no address
-		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
+		return f.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
 	case excluded:
-		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of the mail hosts of "+domain))
+		return f.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of the mail hosts of "+domain))
 	case known > 0:
-		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
+		return f.NotFound.override(failDecision(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
 	case found.implicit:
-		return f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX or address record"))
+		return f.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" has no MX or address record"))
 	}
-	return f.domainNotFound(domain, failed(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
+	return f.domainNotFound(domain, failDecision(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
 }
 
 // UsesMX reports whether the named router finds its hosts in the DNS records of the recipient's domain.
@@ -76,7 +76,7 @@ func (t *Table) UsesMX(router string) bool {
 // domainNotFound applies FailDefer and NotFound to the default decision for a domain without usable records.
 func (f *HostOptions) domainNotFound(domain string, of Decision) Decision {
 	if matchesDomain(f.FailDefer, domain) {
-		return ActDefer.override(of)
+		return ActionDefer.override(of)
 	}
 	return f.NotFound.override(of)
 }
@@ -105,16 +105,16 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 	if err != nil {
 		switch {
 		case implicit && matchesDomain(f.MXDomains, domain):
-			return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX record"))
+			return nil, f.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" has no MX record"))
 		case implicit:
 			list = []dns.MX{{Host: canonicalHost(domain)}}
 		case errors.Is(err, dns.ErrNullMX):
 			// RFC 7505, section 4.
-			return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (null MX)")
+			return nil, failDecision(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (null MX)")
 		case errors.Is(err, dns.ErrNotFound):
-			return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
+			return nil, f.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
 		default:
-			return nil, f.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the MX of "+domain)).markBogus(domain, err)
+			return nil, f.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the MX of "+domain)).markBogus(domain, err)
 		}
 	}
 	before := t.preferredOverOwnName(list)
@@ -135,9 +135,9 @@ func (t *Table) lookupSRV(ctx context.Context, r *router, domain string) (*mailH
 	case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNoData):
 		return nil, Decision{}
 	case errors.Is(err, dns.ErrNoService):
-		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (its SRV record says that the service is unavailable)")
+		return nil, failDecision(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (its SRV record says that the service is unavailable)")
 	case err != nil:
-		return nil, r.Find.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the SRV record of "+domain))
+		return nil, r.Find.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the SRV record of "+domain))
 	}
 	found := mailHosts{fromSRV: true, origin: origin}
 	for i, srv := range list {
@@ -158,19 +158,19 @@ func (t *Table) routeByLiteral(r *router, domain string) Decision {
 	}
 	addr, err := netip.ParseAddr(text)
 	if err != nil || !strings.HasSuffix(domain, "]") {
-		return failed(r.Name, 550, "5.1.2", "the address literal is not a valid IP address")
+		return failDecision(r.Name, 550, "5.1.2", "the address literal is not a valid IP address")
 	}
 	addr = addr.Unmap().WithZone("")
 	target := r.newTarget(siteKey(&r.Router, [][]endpoint{{{name: addr.String(), port: r.Port}}}))
 	hosts, loop := t.dropOwnListeners(r.Find.dropPlaceholders([]Host{{Name: addr.String(), Addr: addr, Port: r.Port}}))
 	if loop != "" {
-		return r.Find.Self.override(failed(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
+		return r.Find.Self.override(failDecision(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
 	}
 	if r.Find.excludes(Host{Addr: addr}) {
-		return r.Find.NotFound.override(failed(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes the address literal"))
+		return r.Find.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes the address literal"))
 	}
 	if len(hosts) == 0 {
-		return r.Find.NotFound.override(failed(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
+		return r.Find.NotFound.override(failDecision(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
 	}
 	target.Hosts = hosts
 	return Decision{Kind: Deliver, Router: r.Name, Target: target}

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"unicode"
 
-	"quorumta/internal/security/tlspolicy"
-	"quorumta/internal/system/reroute"
 	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/security/tlspolicy"
 )
 
 const (
@@ -34,7 +34,7 @@ func CheckHost(host string) error {
 	if _, _, err := parseOverride([]string{host}); err != nil {
 		return &RouterError{OverrideName, err}
 	}
-	hosts, _, _ := reroute.CutTLS([]string{host}) // one entry cannot differ from another
+	hosts, _, _ := event.CutTLSMode([]string{host}) // one entry cannot differ from another
 	name := strings.TrimSuffix(strings.ToLower(hosts[0]), "/mx")
 	if withoutPort, _, err := net.SplitHostPort(name); err == nil {
 		name = withoutPort
@@ -62,7 +62,7 @@ func isInvalidLabel(text string) bool {
 
 // parseOverride returns a router for the hosts of a routing override, and whether they specify its TLS mode.
 func parseOverride(entries []string) (r router, hasTLS bool, err error) {
-	hosts, mode, err := reroute.CutTLS(entries)
+	hosts, mode, err := event.CutTLSMode(entries)
 	if err != nil {
 		return router{}, false, err
 	}
@@ -75,7 +75,7 @@ func parseOverride(entries []string) (r router, hasTLS bool, err error) {
 func (w *walk) routeOverride(ctx context.Context) Decision {
 	r, hasTLS, err := parseOverride(w.Hosts)
 	if err != nil {
-		return deferred(OverrideName, "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
+		return deferDecision(OverrideName, "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
 	}
 	normal := w.findNormalRoute(ctx)
 	var replaced []Target
@@ -170,7 +170,7 @@ func (t *Table) findMXTargets(ctx context.Context, n *normalRoute) []Target {
 		case d.Kind == Deliver:
 			targets = append(targets, d.Target)
 		default: // an MTA-STS policy is cached, and needs no MX records
-			targets = append(targets, Target{Hosts: []Host{{Name: domain}}, Demand: tlspolicy.Demand{Domain: domain, STS: r.Demand.STS}})
+			targets = append(targets, Target{Hosts: []Host{{Name: domain}}, Demand: tlspolicy.Requirements{Domain: domain, STS: r.Demand.STS}})
 		}
 	}
 	return targets

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/dns"
-	"quorumta/internal/security/tlspolicy"
+	"quorumta/dns"
 	"quorumta/mail"
+	"quorumta/security/tlspolicy"
 )
 
 func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
@@ -26,7 +26,7 @@ func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
 	routers := table(t,
 		named("bank", "nowhere.example", Router{TLS: TLSVerify, Transport: "bank", Say: RecipientSettings{Remove: []string{"X-Secret"}}}),
 		named("alias", "", Router{Redirect: &Redirect{Data: text(t, `"ann@x.example, bank@x.example"`)}}),
-		named("mx", "", Router{MX: true, TLS: TLSRequire, Demand: tlspolicy.Demand{DANE: tlspolicy.DANERequire}}),
+		named("mx", "", Router{MX: true, TLS: TLSRequire, Demand: tlspolicy.Requirements{DANE: tlspolicy.DANERequire}}),
 		named("smtps", "192.0.2.1:465", Router{}),
 		named("wrapped", "192.0.2.2", Router{Transport: "wrapped"}),
 		named("lmtp", "192.0.2.3", Router{Transport: "lmtp", TLS: TLSOff}),
@@ -76,7 +76,7 @@ func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
 	}
 }
 
-// signedZone is a dane.Resolver in which every host has a TLSA record.
+// signedZone is a tlspolicy.DANEResolver in which every host has a TLSA record.
 type signedZone struct{}
 
 func (signedZone) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
@@ -92,7 +92,7 @@ func (signedZone) LookupTLSA(context.Context, string, uint16) ([]dns.TLSA, dns.O
 }
 
 func TestRerouteHonorsThePublishedTLSPolicy(t *testing.T) {
-	routers := table(t, Router{Name: "mx", MX: true, Demand: tlspolicy.Demand{DANE: tlspolicy.DANEOn}})
+	routers := table(t, Router{Name: "mx", MX: true, Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEOn}})
 	for request, want := range map[string]TLSMode{
 		"a@bare.example 192.0.2.9":         TLSVerify,
 		"a@bare.example 192.0.2.9/tls=try": TLSTry,

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
-// maxPreviewed limits the addresses that one recipient is expanded to. It equals the recipient limit of a
+// maxPreviewedRecipients limits the addresses that one recipient is expanded to. It equals the recipient limit of a
 // message.
-const maxPreviewed = 250_000
+const maxPreviewedRecipients = 250_000
 
 // preview holds the state of routing a recipient ahead of delivery.
 type preview struct {
@@ -36,7 +36,7 @@ func (t *Table) Journals() bool {
 // members are the final addresses after alias expansion. archives are the journal archives of the routers
 // involved and may contain duplicates. Hosts are looked up only if the result affects which router takes the
 // mail. An error is a temporary failure.
-func (t *Table) Preview(ctx context.Context, f *policy.Facts) (members, archives []mail.Address, err error) {
+func (t *Table) Preview(ctx context.Context, f *policy.Input) (members, archives []mail.Address, err error) {
 	p := &preview{listed: map[string]bool{}}
 	if err := p.follow(ctx, t, Request{Facts: f}); err != nil {
 		return nil, nil, err
@@ -57,8 +57,8 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 		return nil
 	case d.Kind == Defer:
 		return fmt.Errorf("the routing of <%s> was deferred: %s", q.Facts.Rcpt, d.Reply)
-	case len(p.followed) > maxPreviewed:
-		return fmt.Errorf("<%s>: the alias expands to more than %d addresses", q.Facts.Rcpt, maxPreviewed)
+	case len(p.followed) > maxPreviewedRecipients:
+		return fmt.Errorf("<%s>: the alias expands to more than %d addresses", q.Facts.Rcpt, maxPreviewedRecipients)
 	case d.Kind != Expand || len(d.Into) == 0:
 		p.addMember(q.Facts.Rcpt)
 		return nil
@@ -120,13 +120,13 @@ func (p *preview) addMember(a mail.Address) {
 
 // collectArchives records the router's journal archives during a preview. It returns d, or a deferral if they
 // cannot be evaluated.
-func (w *walk) collectArchives(r *router, f *policy.Facts, d Decision) Decision {
+func (w *walk) collectArchives(r *router, f *policy.Input, d Decision) Decision {
 	if w.preview == nil {
 		return d
 	}
 	archives, err := r.Say.Journal.Addresses(f)
 	if err != nil {
-		return deferred(r.Name, "4.3.5", "router "+r.Name+": journal: "+err.Error())
+		return deferDecision(r.Name, "4.3.5", "router "+r.Name+": journal: "+err.Error())
 	}
 	w.preview.archives = append(w.preview.archives, archives...)
 	return d
@@ -139,5 +139,5 @@ func (r *Router) onlyJournals() bool {
 
 // mayPass reports whether a DNS result can make the router pass or decline.
 func (f *HostOptions) mayPass() bool {
-	return f.Secondary || slices.ContainsFunc([]Action{f.NotFound, f.Timeout, f.Self}, func(a Action) bool { return a == ActPass || a == ActDecline })
+	return f.Secondary || slices.ContainsFunc([]Action{f.NotFound, f.Timeout, f.Self}, func(a Action) bool { return a == ActionPass || a == ActionDecline })
 }

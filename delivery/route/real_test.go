@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/dns"
-	"quorumta/internal/dns/dnstest"
+	"quorumta/dns"
+	"quorumta/dns/dnstest"
 )
 
 // resolver returns a Resolver that serves zone as corp.example and queries servers for other names.
@@ -18,7 +18,7 @@ func resolver(t *testing.T, zone string, servers ...netip.AddrPort) *dns.Resolve
 	if err := os.WriteFile(path, []byte(zone), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s, err := dns.Prepare(dns.Options{Servers: servers, Zones: []dns.Zone{{Name: "corp.example", File: path}}})
+	s, err := dns.LoadSettings(dns.Options{Servers: servers, Zones: []dns.Zone{{Name: "corp.example", File: path}}})
 	if err != nil {
 		t.Fatal(err)
 	}

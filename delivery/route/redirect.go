@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/taint"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/taint"
 )
 
 // Redirect replaces a recipient with others, like aliases(5) and virtual(5).
@@ -23,7 +23,7 @@ type Redirect struct {
 	Lookups []Lookup
 	// TakesBareKeys is called if an entry without a domain has matched, and reports whether it applies to the
 	// recipient. An error defers the mail. If it is nil, such entries apply to every domain.
-	TakesBareKeys func(context.Context, *policy.Facts) (bool, error)
+	TakesBareKeys func(context.Context, *policy.Input) (bool, error)
 	// Key, if set, is the only key that is looked up.
 	Key *policy.Text
 	// Data is a literal list of items, used instead of Files and Lookups.
@@ -35,7 +35,7 @@ type Redirect struct {
 	Commands, Paths string
 	// Rewrite, if set, rewrites an address from the expansion and returns the names of the rules that changed
 	// it.
-	Rewrite func(*policy.Facts, mail.Address) (mail.Address, []string, error)
+	Rewrite func(*policy.Input, mail.Address) (mail.Address, []string, error)
 	// Unseen also delivers to the original recipient, for which routing continues.
 	Unseen bool
 }
@@ -51,31 +51,31 @@ type Lookup struct {
 }
 
 // redirect looks up the recipient's alias entry and turns it into a decision.
-func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decision {
+func (w *walk) redirect(ctx context.Context, r *router, f *policy.Input) Decision {
 	entry, err := w.findAliasEntry(ctx, r.Redirect, f)
 	source := entry.source
 	if err != nil {
 		enhanced := "4.3.5"
-		if strings.HasPrefix(source, atLookup) {
+		if strings.HasPrefix(source, lookupSourcePrefix) {
 			enhanced = "4.4.3" // directory server failure: RFC 3463, section 3.5
 		}
-		return deferred(r.Name, enhanced, "router "+r.Name+": "+err.Error())
+		return deferDecision(r.Name, enhanced, "router "+r.Name+": "+err.Error())
 	}
 	if entry.foreign {
-		return declined(r.Name, "no entry for this address; an entry without a domain applies only to our own domains, or to those that the router's if selects")
+		return declineDecision(r.Name, "no entry for this address; an entry without a domain applies only to our own domains, or to those that the router's if selects")
 	}
 	if !entry.found {
-		return declined(r.Name, "no entry for this address")
+		return declineDecision(r.Name, "no entry for this address")
 	}
 	items, err := aliases.Parse(entry.list)
 	if err == nil {
 		items, err = w.files.Include(items)
 	}
 	if errors.Is(err, taint.ErrPath) {
-		return failed(r.Name, 553, "5.1.3", "the address cannot be used in a file name")
+		return failDecision(r.Name, 553, "5.1.3", "the address cannot be used in a file name")
 	}
 	if err != nil {
-		return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
+		return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
 	}
 	if len(items) == 1 {
 		switch text := items[0].Text; items[0].Kind {
@@ -84,14 +84,14 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 		case aliases.Defer:
 			return Decision{Kind: Defer, explicit: true, Router: r.Name, Reply: parseReply(text, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "delivery to this address is temporarily deferred"})}
 		case aliases.Unknown:
-			return declined(r.Name, source+": :unknown:")
+			return declineDecision(r.Name, source+": :unknown:")
 		}
 	}
 	return w.expandItems(r, f, items, source)
 }
 
-// atLookup is the prefix of a source description for lookups. Files are described by their path.
-const atLookup = "lookup "
+// lookupSourcePrefix is the prefix of a source description for lookups. Files are described by their path.
+const lookupSourcePrefix = "lookup "
 
 // aliasEntry is an unparsed item list, with a description of its source and the key that has found it.
 type aliasEntry struct {
@@ -102,7 +102,7 @@ type aliasEntry struct {
 }
 
 // findAliasEntry returns the recipient's entry. After an error, only its source is valid.
-func (w *walk) findAliasEntry(ctx context.Context, r *Redirect, f *policy.Facts) (aliasEntry, error) {
+func (w *walk) findAliasEntry(ctx context.Context, r *Redirect, f *policy.Input) (aliasEntry, error) {
 	if r.Data != nil {
 		list, err := r.Data.Marked(f)
 		return aliasEntry{list: list, source: "data", found: strings.TrimSpace(list) != ""}, err
@@ -139,7 +139,7 @@ func (w *walk) searchTables(ctx context.Context, r *Redirect, keys []string) (al
 	for _, l := range r.Lookups {
 		values, key, err := l.Table.Find(ctx, keys...)
 		if err != nil || len(values) > 0 {
-			return aliasEntry{list: strings.Join(values, ", "), source: atLookup + l.Name + ", " + key, key: key, found: true}, err
+			return aliasEntry{list: strings.Join(values, ", "), source: lookupSourcePrefix + l.Name + ", " + key, key: key, found: true}, err
 		}
 	}
 	return aliasEntry{}, nil
@@ -163,7 +163,7 @@ func lookupKeys(whole, stripped mail.Address) []string {
 }
 
 // expandItems converts alias items into a decision, normally of kind Expand.
-func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, source string) Decision {
+func (w *walk) expandItems(r *router, f *policy.Input, items []aliases.Item, source string) Decision {
 	d := Decision{Kind: Expand, Router: r.Name}
 	dropped := false
 	var by []string
@@ -172,13 +172,13 @@ func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, sou
 		case aliases.Address:
 			a, rules, err := w.resolveAddress(r.Redirect, item)
 			if err != nil {
-				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
+				return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
 			}
 			by = append(by, rules...)
 			d.Into = append(d.Into, Child{Address: a})
 		case aliases.Command:
 			if r.Redirect.Commands == "" {
-				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": commands are not allowed")
+				return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": commands are not allowed")
 			}
 			d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Item: "|" + item.Text})
 		case aliases.Blackhole:
@@ -189,11 +189,11 @@ func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, sou
 				continue
 			}
 			if r.Redirect.Paths == "" {
-				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": files are not allowed")
+				return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": files are not allowed")
 			}
 			d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Item: item.Text})
 		default:
-			return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": :fail:, :defer: and :unknown: cannot be combined with other targets")
+			return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": :fail:, :defer: and :unknown: cannot be combined with other targets")
 		}
 	}
 	d.Reply.Text = source
@@ -203,7 +203,7 @@ func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, sou
 	}
 	switch {
 	case len(d.Into) == 0 && (!dropped || r.Redirect.Unseen):
-		return declined(r.Name, source+" lists no recipients")
+		return declineDecision(r.Name, source+" lists no recipients")
 	case r.Redirect.Unseen:
 		d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Self: true})
 	}
@@ -254,7 +254,7 @@ func (w *walk) routeItem() Decision {
 			}
 		}
 	}
-	return deferred("", "4.3.5", "no router allows "+w.Item+" any longer; fix the configuration or remove the message")
+	return deferDecision("", "4.3.5", "no router allows "+w.Item+" any longer; fix the configuration or remove the message")
 }
 
 // replyCodePattern matches the optional reply code and enhanced code at the start of a :fail: or :defer: text.
@@ -278,7 +278,7 @@ func parseReply(text string, otherwise mail.Reply) mail.Reply {
 	return reply
 }
 
-// declined returns a decision that leaves the recipient to the next router.
-func declined(router, reason string) Decision {
+// declineDecision returns a decision that leaves the recipient to the next router.
+func declineDecision(router, reason string) Decision {
 	return Decision{Kind: decline, Router: router, Reply: mail.Reply{Text: reason}}
 }

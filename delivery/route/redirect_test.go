@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 func environment(t *testing.T) *policy.Env {
@@ -261,7 +261,7 @@ func TestExplainRecordsEachRouterStep(t *testing.T) {
 		Router{Name: "inside", If: condition(t, `rcpt.domain in lists.ours`), Accept: "lmtp"},
 		Router{Name: "owners", Affix: Affix{Prefixes: []string{"owner-"}}, Accept: "lmtp"},
 		Router{Name: "old", Redirect: &Redirect{Data: text(t, `""`)}},
-		Router{Name: "partner", Hosts: [][]string{{"nowhere.example"}}, Find: HostOptions{NotFound: ActPass}},
+		Router{Name: "partner", Hosts: [][]string{{"nowhere.example"}}, Find: HostOptions{NotFound: ActionPass}},
 		Router{Name: "internet", MX: true})
 	d := all.Route(t.Context(), Request{Facts: facts("x@null.example"), Explain: true})
 	var got []string

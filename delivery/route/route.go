@@ -5,10 +5,10 @@ import (
 	"net/netip"
 
 	"quorumta/delivery/egress"
-	"quorumta/internal/dns"
-	"quorumta/internal/policy"
-	"quorumta/internal/security/tlspolicy"
+	"quorumta/dns"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/security/tlspolicy"
 )
 
 // Kind is the type of a Decision.
@@ -86,7 +86,7 @@ type Step struct {
 // Request is a recipient to be routed.
 type Request struct {
 	// Facts are the variables for conditions and expressions.
-	Facts *policy.Facts
+	Facts *policy.Input
 	// Hosts is an operator's routing override. It replaces the hosts of all routers.
 	Hosts []string
 	// Ancestors is the chain of aliases that led to the recipient, nearest first.
@@ -114,7 +114,7 @@ type Target struct {
 	TLS   TLSMode
 	// Demand holds the TLS requirements beyond the mode in TLS. Policy is the resulting policy; if nil, only
 	// TLS applies.
-	Demand tlspolicy.Demand
+	Demand tlspolicy.Requirements
 	Policy *tlspolicy.Policy
 	// Transport is the name of a configured transport, or "smtp".
 	Transport string
@@ -184,8 +184,8 @@ const (
 	TLSVerify TLSMode = "verify"
 )
 
-// deferred returns a Defer decision with a 451 reply.
-func deferred(router, enhanced, text string) Decision {
+// deferDecision returns a Defer decision with a 451 reply.
+func deferDecision(router, enhanced, text string) Decision {
 	return Decision{Kind: Defer, Router: router, Reply: mail.Reply{Code: 451, Enhanced: enhanced, Text: text}}
 }
 
@@ -197,7 +197,7 @@ func (d Decision) markBogus(domain string, err error) Decision {
 	return d
 }
 
-// failed returns a Fail decision with the given reply.
-func failed(router string, code int, enhanced, text string) Decision {
+// failDecision returns a Fail decision with the given reply.
+func failDecision(router string, code int, enhanced, text string) Decision {
 	return Decision{Kind: Fail, Router: router, Reply: mail.Reply{Code: code, Enhanced: enhanced, Text: text}}
 }

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"quorumta/internal/dns"
-	"quorumta/internal/policy"
+	"quorumta/dns"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // zones is a fake resolver. It maps "MX NAME", "SRV NAME" and "NAME" to a result or an error.
@@ -52,15 +52,15 @@ func (z zones) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Ori
 }
 
 // LookupNamed simulates a hosts file ("named NAME") and the search domain inside.example.
-func (z zones) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+func (z zones) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
 	if addrs, _, err := z.LookupHost(ctx, "named "+name); err == nil {
-		return dns.Named{Name: name, Addrs: addrs, File: true}, nil
+		return dns.HostResult{Name: name, Addrs: addrs, File: true}, nil
 	}
 	if addrs, _, err := z.LookupHost(ctx, name+".inside.example"); err == nil {
-		return dns.Named{Name: name + ".inside.example", Addrs: addrs}, nil
+		return dns.HostResult{Name: name + ".inside.example", Addrs: addrs}, nil
 	}
 	addrs, _, err := z.LookupHost(ctx, name)
-	return dns.Named{Name: name, Addrs: addrs}, err
+	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
 
 func world() zones {
@@ -87,9 +87,9 @@ func world() zones {
 	}
 }
 
-func facts(rcpt string) *policy.Facts {
+func facts(rcpt string) *policy.Input {
 	at := strings.LastIndexByte(rcpt, '@')
-	return &policy.Facts{
+	return &policy.Input{
 		ClientIP: netip.MustParseAddr("192.0.2.99"), Login: "robot",
 		Sender: mail.Address{Local: "s", Domain: "corp.example"},
 		Rcpt:   mail.Address{Local: rcpt[:max(at, 0)], Domain: rcpt[at+1:]}, Recipients: 1,

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/dns"
-	"quorumta/internal/policy"
-	"quorumta/internal/security/tlspolicy"
+	"quorumta/dns"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/security/tlspolicy"
 )
 
 // Resolver is the subset of dns.Resolver that routing needs. It is called concurrently, and its errors are
@@ -24,7 +24,7 @@ type Resolver interface {
 	// LookupHost returns the IP addresses of a name.
 	LookupHost(ctx context.Context, name string) ([]netip.Addr, dns.Origin, error)
 	// LookupNamed resolves a host name configured by the operator.
-	LookupNamed(ctx context.Context, name string) (dns.Named, error)
+	LookupNamed(ctx context.Context, name string) (dns.HostResult, error)
 	// LookupSRV returns the hosts of a service, such as "_smtp._tcp.example.com", by ascending priority.
 	LookupSRV(ctx context.Context, service string) ([]dns.SRV, dns.Origin, error)
 }
@@ -42,7 +42,7 @@ type Options struct {
 	// Filter, if set, is the only router for mail that a policy rule has sent to a filter (policy.FilterVar).
 	Filter *Router
 	// Rewrite, if set, is like Redirect.Rewrite for the recipients of DSNs and journal reports.
-	Rewrite func(*policy.Facts, mail.Address) (mail.Address, []string, error)
+	Rewrite func(*policy.Input, mail.Address) (mail.Address, []string, error)
 	// Random returns a number below n, for shuffling hosts. It defaults to math/rand/v2.
 	Random func(n int) int
 	// Changing reports whether a lookup table has changed since the given time or is about to, so that a
@@ -83,7 +83,7 @@ type Router struct {
 	// TLS defaults to TLSTry.
 	TLS TLSMode
 	// Demand selects whether DANE and MTA-STS policies are honored.
-	Demand tlspolicy.Demand
+	Demand tlspolicy.Requirements
 	// Transport is the transport for Hosts and MX. It defaults to "smtp".
 	Transport string
 	// Trace is set if the hosts are trusted with our trace context.
@@ -112,7 +112,7 @@ type Table struct {
 	files       *aliases.Files
 	routers     []router
 	filter      *router
-	rewrite     func(*policy.Facts, mail.Address) (mail.Address, []string, error)
+	rewrite     func(*policy.Input, mail.Address) (mail.Address, []string, error)
 	index       map[string]int
 	assume      func(Assumption) error
 	// described caches the result of router.describe if Options.Assume is set.

@@ -8,9 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/delivery/route/nexthop"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/taint"
+	"quorumta/policy"
+	"quorumta/policy/taint"
 )
 
 // HostTemplates supports routers whose hosts contain expressions.
@@ -52,7 +51,7 @@ func (t *HostTemplates) hasTemplates(groups ...[]string) bool {
 // hostEval evaluates a router's host templates for one recipient.
 type hostEval struct {
 	*router
-	facts *policy.Facts
+	facts *policy.Input
 	// transport is the transport that the templates have named so far, or "".
 	transport string
 	// switched is set if that differs from the router's transport. Constant hosts are then skipped.
@@ -65,7 +64,7 @@ type hostEval struct {
 
 // evalHostTemplates returns the router with its host templates evaluated for one recipient. The result has
 // constant hosts, uses MX or has a transport without hosts. It is nil if the Decision is final.
-func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts) (*router, Decision) {
+func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Input) (*router, Decision) {
 	if !r.Find.Texts.hasTemplates(r.Hosts...) && !r.Find.Texts.hasTemplates(r.Find.Fallback) {
 		return r, Decision{}
 	}
@@ -81,10 +80,10 @@ func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts
 		err = s.evalFallback()
 	}
 	switch {
-	case errors.Is(err, nexthop.ErrForeign):
-		return nil, failed(r.Name, 550, "5.1.2", "the next hop was built from the address and is not a valid host name")
+	case errors.Is(err, errUntrustedHost):
+		return nil, failDecision(r.Name, 550, "5.1.2", "the next hop was built from the address and is not a valid host name")
 	case err != nil:
-		return nil, deferred(r.Name, "4.3.5", "router "+r.Name+": "+taint.Plain(err.Error()))
+		return nil, deferDecision(r.Name, "4.3.5", "router "+r.Name+": "+taint.Unmark(err.Error()))
 	case s.decision != nil:
 		return nil, *s.decision
 	}
@@ -119,7 +118,7 @@ func (he *hostEval) evalPrimary() error {
 		he.Hosts = nil
 		he.MX = true
 	case len(groups) == 0:
-		d := declined(he.Name, "its hosts setting yields no host for this address")
+		d := declineDecision(he.Name, "its hosts setting yields no host for this address")
 		he.decision = &d
 	}
 	he.groups = groups
@@ -200,7 +199,7 @@ const hostListAdvice = "separate hosts with commas instead of colons, as in [a.e
 
 // evalHop implements evalHost for the text that the template in host has yielded.
 func (he *hostEval) evalHop(host, text string) ([]endpoint, error) {
-	hop, err := nexthop.Parse(text)
+	hop, err := ParseHopSpec(text)
 	if err != nil && strings.Contains(text, " : ") {
 		return nil, fmt.Errorf("next hop %q: %w; %s", text, err, hostListAdvice)
 	}

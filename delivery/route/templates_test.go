@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
 // directory is a lookup table that may block, and so requires a deadline.
@@ -103,7 +103,7 @@ func TestHostsFromLookupTables(t *testing.T) {
 		{"x@a,b", routerWithExpressions(t, nil, []string{"[${rcpt.domain}]"}), "r fail 550 5.1.2"},
 	}
 	for _, test := range tests {
-		table := table(t, test.r, Router{Name: "next", Hosts: [][]string{{"nowhere.example"}}, Find: HostOptions{NotFound: ActFail}})
+		table := table(t, test.r, Router{Name: "next", Hosts: [][]string{{"nowhere.example"}}, Find: HostOptions{NotFound: ActionFail}})
 		d := table.Route(t.Context(), Request{Facts: facts(test.rcpt)})
 		if got := describe(d); got != test.want {
 			t.Errorf("%s by %q:\n got %s (%s)\nwant %s", test.rcpt, test.r.Hosts, got, d.Reply.Text, test.want)

@@ -3,8 +3,8 @@ package route
 import (
 	"context"
 
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
+	"quorumta/security/tlspolicy"
 )
 
 // LookupTLSPolicy looks up the TLS policy for sending e to the target and stores it in Policy. It extends Key so that

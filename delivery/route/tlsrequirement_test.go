@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"quorumta/internal/dns"
-	"quorumta/internal/security/tlspolicy"
+	"quorumta/dns"
+	"quorumta/security/tlspolicy"
 )
 
 func TestTargetDemandRecordsDomainAndDNSSECStatus(t *testing.T) {
@@ -23,7 +23,7 @@ _smtp._tcp.srv  SRV 1 5 2525 mx
 	if err := os.WriteFile(path, []byte(zone), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s, err := dns.Prepare(dns.Options{Zones: []dns.Zone{
+	s, err := dns.LoadSettings(dns.Options{Zones: []dns.Zone{
 		{Name: "signed.example", File: path, Secure: true}, {Name: "plain.example", File: path},
 	}})
 	if err != nil {
@@ -35,25 +35,25 @@ _smtp._tcp.srv  SRV 1 5 2525 mx
 	}
 	defer r.Close()
 	on := tlspolicy.DANEOn
-	dane, both := tlspolicy.Demand{DANE: on}, tlspolicy.Demand{DANE: on, STS: true}
+	dane, both := tlspolicy.Requirements{DANE: on}, tlspolicy.Requirements{DANE: on, STS: true}
 	for _, c := range []struct {
 		router Router
 		domain string
-		want   tlspolicy.Demand
+		want   tlspolicy.Requirements
 	}{
-		{Router{MX: true, Demand: both}, "signed.example", tlspolicy.Demand{DANE: on, STS: true, Domain: "signed.example", Alias: "signed.example", Secure: true}},
-		{Router{MX: true, Demand: both}, "plain.example", tlspolicy.Demand{DANE: on, STS: true, Domain: "plain.example", Alias: "plain.example"}},
-		{Router{MX: true, Demand: both}, "Alias.signed.example", tlspolicy.Demand{DANE: on, STS: true, Domain: "alias.signed.example", Alias: "signed.example", Secure: true}},
+		{Router{MX: true, Demand: both}, "signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "signed.example", Alias: "signed.example", Secure: true}},
+		{Router{MX: true, Demand: both}, "plain.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "plain.example", Alias: "plain.example"}},
+		{Router{MX: true, Demand: both}, "Alias.signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "alias.signed.example", Alias: "signed.example", Secure: true}},
 		// Without an MX record, the host name cannot have been forged.
-		{Router{MX: true, Demand: dane}, "bare.plain.example", tlspolicy.Demand{DANE: on, Domain: "bare.plain.example", Alias: "bare.plain.example", Secure: true}},
-		{Router{MX: true, Demand: both, Find: HostOptions{SRV: "smtp"}}, "srv.plain.example", tlspolicy.Demand{DANE: on, Domain: "srv.plain.example"}},
-		{Router{MX: true, Demand: both}, "[192.0.2.1]", tlspolicy.Demand{DANE: on}},
-		{Router{Hosts: [][]string{{"mx.plain.example"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on, Secure: true}},
-		{Router{Hosts: [][]string{{"signed.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on, Secure: true}},
+		{Router{MX: true, Demand: dane}, "bare.plain.example", tlspolicy.Requirements{DANE: on, Domain: "bare.plain.example", Alias: "bare.plain.example", Secure: true}},
+		{Router{MX: true, Demand: both, Find: HostOptions{SRV: "smtp"}}, "srv.plain.example", tlspolicy.Requirements{DANE: on, Domain: "srv.plain.example"}},
+		{Router{MX: true, Demand: both}, "[192.0.2.1]", tlspolicy.Requirements{DANE: on}},
+		{Router{Hosts: [][]string{{"mx.plain.example"}}, Demand: dane}, "else.example", tlspolicy.Requirements{DANE: on, Secure: true}},
+		{Router{Hosts: [][]string{{"signed.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Requirements{DANE: on, Secure: true}},
 		// Fallback hosts count too.
-		{Router{MX: true, Demand: dane, Find: HostOptions{Fallback: []string{"mx.plain.example"}}}, "signed.example", tlspolicy.Demand{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true}},
-		{Router{MX: true, Demand: dane, Find: HostOptions{Fallback: []string{"plain.example/mx"}}}, "signed.example", tlspolicy.Demand{DANE: on, Domain: "signed.example", Alias: "signed.example"}},
-		{Router{Hosts: [][]string{{"mx.signed.example", "plain.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on}},
+		{Router{MX: true, Demand: dane, Find: HostOptions{Fallback: []string{"mx.plain.example"}}}, "signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true}},
+		{Router{MX: true, Demand: dane, Find: HostOptions{Fallback: []string{"plain.example/mx"}}}, "signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example"}},
+		{Router{Hosts: [][]string{{"mx.signed.example", "plain.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Requirements{DANE: on}},
 	} {
 		c.router.Name = "r"
 		table, err := New(Options{Hostname: "relay.example", Resolver: r, Routers: []Router{c.router}})

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/dns"
+	"quorumta/dns"
 )
 
 // This covers unspecified, multicast and ignored addresses, and translated forms of our own.

@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
+	"quorumta/security/tlspolicy"
 )
 
 // Upstream is one of a router's upstreams: hosts with their own transport, forming their own destination. The
@@ -18,7 +18,7 @@ type Upstream struct {
 	Transport string
 	Port      uint16
 	TLS       TLSMode
-	Demand    tlspolicy.Demand
+	Demand    tlspolicy.Requirements
 	// Weight is its share of the mail among adjacent upstreams that also have a weight. With 0 it keeps its
 	// position.
 	Weight int

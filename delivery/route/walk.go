@@ -4,12 +4,12 @@ import (
 	"context"
 	"strings"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
-// maxDepth limits nested expansions. It catches loops that the ancestor check misses, such as an alias that
+// maxAliasDepth limits nested expansions. It catches loops that the ancestor check misses, such as an alias that
 // appends to its own name.
-const maxDepth = 30
+const maxAliasDepth = 30
 
 // walk holds the state of routing one recipient.
 type walk struct {
@@ -30,7 +30,7 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 	d := w.route(ctx)
 	if d.Kind == Fail && (t.files.Changing(start) || t.changing(start)) {
 		// An address that was added a moment ago must not be rejected permanently.
-		d = deferred(d.Router, "4.3.0", "an address table is being updated, try again later: "+d.Reply.Text)
+		d = deferDecision(d.Router, "4.3.0", "an address table is being updated, try again later: "+d.Reply.Text)
 	}
 	d.Steps = w.steps
 	d.Target.Data = d.Handling.Data
@@ -56,10 +56,10 @@ func (w *walk) route(ctx context.Context) Decision {
 		d := w.routeOverride(ctx)
 		w.addStep(d.Router, d.Kind, "rerouted by an operator")
 		return d
-	case len(w.Ancestors) > maxDepth:
-		return deferred(w.Ancestors[0].Router, "4.4.6", "aliases are nested too deeply; check router "+w.Ancestors[0].Router)
+	case len(w.Ancestors) > maxAliasDepth:
+		return deferDecision(w.Ancestors[0].Router, "4.4.6", "aliases are nested too deeply; check router "+w.Ancestors[0].Router)
 	case w.Item != "":
-		if name, ok := strings.CutPrefix(w.Item, byRouter); ok {
+		if name, ok := strings.CutPrefix(w.Item, copyItemPrefix); ok {
 			if i, present := w.index[name]; present {
 				return w.routeOnlyWith(ctx, &w.routers[i])
 			}
@@ -70,7 +70,7 @@ func (w *walk) route(ctx context.Context) Decision {
 		if d := w.tryRouter(ctx, w.filter); d.Kind != decline && d.Kind != pass {
 			return d
 		}
-		return deferred(w.filter.Name, "4.3.5", "FILTER does not specify a valid next hop")
+		return deferDecision(w.filter.Name, "4.3.5", "FILTER does not specify a valid next hop")
 	}
 	for i := w.firstRouter(); i < len(w.routers); {
 		r := &w.routers[i]
@@ -81,12 +81,12 @@ func (w *walk) route(ctx context.Context) Decision {
 		case d.Kind != decline:
 			return d
 		case r.Flow.Last && d.Router != "":
-			return failed(r.Name, 550, "5.1.1", "no such address: router "+r.Name+" has no entry for it")
+			return failDecision(r.Name, 550, "5.1.1", "no such address: router "+r.Name+" has no entry for it")
 		default:
 			i++
 		}
 	}
-	d := failed("", 550, "5.1.2", "no route to this address")
+	d := failDecision("", 550, "5.1.2", "no route to this address")
 	d.explicit = !w.lookedUp
 	return d
 }
@@ -117,7 +117,7 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 	w.lookedUp = w.lookedUp || matches || r.If.UsesLookups()
 	if err != nil {
 		// Continuing could bypass a router that is meant to keep the mail internal.
-		return deferred(r.Name, "4.3.5", "the condition of router "+r.Name+" failed")
+		return deferDecision(r.Name, "4.3.5", "the condition of router "+r.Name+" failed")
 	}
 	if !matches {
 		if w.Explain {
@@ -134,7 +134,7 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 		d = w.collectArchives(r, facts, d)
 		actions, err := r.Say.eval(facts)
 		if err != nil {
-			return deferred(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
+			return deferDecision(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
 		}
 		d.Handling = actions
 	}
@@ -145,38 +145,38 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 	return d
 }
 
-// byRouter is the Item prefix for the copy that an unseen router delivers while routing continues.
-const byRouter = "by "
+// copyItemPrefix is the Item prefix for the copy that an unseen router delivers while routing continues.
+const copyItemPrefix = "by "
 
 // unseenCopy expands the recipient into a copy for router r and the recipient itself, for which routing
 // continues.
 func (w *walk) unseenCopy(r *router) Decision {
-	return Decision{Kind: Expand, Router: r.Name, Into: []Child{{Address: w.Facts.Rcpt, Item: byRouter + r.Name}, {Address: w.Facts.Rcpt, Self: true}}}
+	return Decision{Kind: Expand, Router: r.Name, Into: []Child{{Address: w.Facts.Rcpt, Item: copyItemPrefix + r.Name}, {Address: w.Facts.Rcpt, Self: true}}}
 }
 
 // routeOnlyWith routes with r alone, ignoring its condition.
 func (w *walk) routeOnlyWith(ctx context.Context, r *router) Decision {
 	facts, ok := r.Affix.strip(w.Facts)
 	if !ok {
-		return deferred(r.Name, "4.3.5", "router "+r.Name+" no longer matches the address because its prefixes or suffixes have changed")
+		return deferDecision(r.Name, "4.3.5", "router "+r.Name+" no longer matches the address because its prefixes or suffixes have changed")
 	}
 	d := w.decide(ctx, r, facts)
 	if d.Kind == Deliver {
 		actions, err := r.Say.eval(facts)
 		if err != nil {
-			return deferred(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
+			return deferDecision(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
 		}
 		d.Handling = actions
 	}
 	if d.Kind == decline || d.Kind == pass {
-		d = deferred(r.Name, "4.3.5", "router "+r.Name+" no longer accepts the address")
+		d = deferDecision(r.Name, "4.3.5", "router "+r.Name+" no longer accepts the address")
 	}
 	w.addStep(r.Name, d.Kind, w.Item)
 	return d
 }
 
 // decide evaluates the router's host templates and runs its action.
-func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decision {
+func (w *walk) decide(ctx context.Context, r *router, facts *policy.Input) Decision {
 	r, d := w.evalHostTemplates(ctx, r, facts)
 	if r == nil {
 		return d
@@ -190,7 +190,7 @@ func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decis
 }
 
 // runAction runs the router's action: accept, redirect, upstreams, MX or hosts.
-func (w *walk) runAction(ctx context.Context, r *router, facts *policy.Facts) Decision {
+func (w *walk) runAction(ctx context.Context, r *router, facts *policy.Input) Decision {
 	switch {
 	case r.Accept != "":
 		return Decision{Kind: Deliver, Router: r.Name, Target: localTarget(r.Accept)}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/breaker"
 	"quorumta/delivery/transport"
 	"quorumta/mail"
 	"quorumta/queue/event"

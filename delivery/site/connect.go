@@ -10,12 +10,12 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/security/tlspolicy"
 )
 
 // After one timeout, this node's path may be at fault. If another node can take over, the remaining hosts get only these

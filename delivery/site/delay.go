@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/breaker"
 	"quorumta/mail"
 )
 

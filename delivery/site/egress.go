@@ -8,29 +8,29 @@ import (
 	"strings"
 
 	"quorumta/delivery/egress"
+	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/delivery/warmup"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/system/hostpattern"
+	"quorumta/internal/netutil"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 )
 
 // Assign returns t with the egress settings for one recipient. If the source address is being warmed up, the
 // recipient counts against its quota, at most once a day. An error means that the mail cannot be sent now.
-func (s *Set) Assign(ctx context.Context, t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
-	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
+func (s *Set) Assign(ctx context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error) {
+	return s.chooseEgress(t, f, id, func(share limit.WarmUpShare) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
 }
 
 // WithEgress returns t with the source address, proxy and credentials that a delivery would use. Unlike Assign,
 // it does not count against warm-up quotas, so it suits callers that send no mail.
-func (s *Set) WithEgress(t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
-	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.HasCapacity(share, string(id)+f.Rcpt.Key()) })
+func (s *Set) WithEgress(t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error) {
+	return s.chooseEgress(t, f, id, func(share limit.WarmUpShare) bool { return s.o.WarmUp.HasCapacity(share, string(id)+f.Rcpt.Key()) })
 }
 
 // chooseEgress implements Assign and WithEgress. hasCapacity decides whether an address being warmed up may take the
 // recipient.
-func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, hasCapacity func(warmup.Share) bool) (route.Target, error) {
+func (s *Set) chooseEgress(t route.Target, f *policy.Input, id mail.MessageID, hasCapacity func(limit.WarmUpShare) bool) (route.Target, error) {
 	settings, _ := s.transport(t)
 	if settings.Egress == nil {
 		return t, nil
@@ -48,7 +48,7 @@ func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, h
 	throttle := r.throttleRule(t.Key)
 	choice := egress.Choice{Pool: throttle.Pool, Avoid: throttle.Avoid, Unlisted: t.Unlisted, MX: !t.Named}
 	for _, h := range t.Hosts {
-		choice.Hosts = append(choice.Hosts, hostpattern.Host{Name: h.Name, Port: h.Port, Alias: h.Alias, Template: h.Template})
+		choice.Hosts = append(choice.Hosts, netutil.Host{Name: h.Name, Port: h.Port, Alias: h.Alias, Template: h.Template})
 	}
 	choice.Paused = func(egressKey string) bool { return s.addressPaused(AddressKey(t.Key + egressKey)) }
 	if s.o.WarmUp != nil {
@@ -105,8 +105,8 @@ func (s *Site) HasFallback() bool {
 func (s *Site) NeedsFallback() bool { return s.HasFallback() && s.set.addressPaused(AddressKey(s.key)) }
 
 // shareOf returns the warm-up quota of a source address at a provider.
-func shareOf(a *egress.Address, provider string) warmup.Share {
-	return warmup.Share{Address: a.ID(), Provider: cmp.Or(provider, providers.Others), Plan: *a.WarmUp}
+func shareOf(a *egress.Address, provider string) limit.WarmUpShare {
+	return limit.WarmUpShare{Address: a.ID(), Provider: cmp.Or(provider, providers.Others), Plan: *a.WarmUp}
 }
 
 // Address returns the ID of the destination's source address, or "" if it does not come from a pool.

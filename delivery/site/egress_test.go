@@ -20,8 +20,8 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
-	"quorumta/internal/policy"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/policy"
 	"quorumta/queue/event"
 )
 
@@ -31,7 +31,7 @@ func siteWithEgress(t *testing.T, set *Set, s egress.Settings, x route.Target) *
 	set.SetTransports(map[string]Transport{"out": {SMTP: set.o.SMTP, Egress: &s}})
 	x.Transport = "out"
 	x.Named = x.Named || len(s.Logins) > 0 // MX hosts would not get them
-	x, err := set.WithEgress(x, &policy.Facts{}, "m1")
+	x, err := set.WithEgress(x, &policy.Input{}, "m1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func TestLoginRequiresVerifiedTLSByDefault(t *testing.T) {
 	password := secretFile(t, "geheim\n")
 	for name, c := range map[string]struct {
 		mode    route.TLSMode
-		trust   egress.Trust
+		trust   egress.ConnectionSecurity
 		file    string
 		resp    string
 		want    string // expected in the failure text; "" for success
@@ -143,7 +143,7 @@ func TestLoginRequiresVerifiedTLSByDefault(t *testing.T) {
 				server, port = nil, 25
 			}
 			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": authServer(server, commands, c.resp)}}
-			set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial, TLS: &tls.Config{RootCAs: pool}})
+			set := New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: n.dial, TLS: &tls.Config{RootCAs: pool}})
 			file := password
 			if c.file != "" {
 				file = c.file
@@ -209,7 +209,7 @@ func TestEgressSettingsSeparateSites(t *testing.T) {
 	x.Transport = "out"
 	sites := map[*Site]bool{}
 	for _, name := range []string{"one.example", "two.example", "one.example", ""} {
-		leaving, err := set.WithEgress(x, &policy.Facts{ClientName: name}, "m1")
+		leaving, err := set.WithEgress(x, &policy.Input{ClientName: name}, "m1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -246,7 +246,7 @@ func TestEgressSettingsSeparateSites(t *testing.T) {
 			t.Errorf("site %q: backing off = %v, want true only for one.example", s.Key(), dead)
 		}
 	}
-	if _, err := set.WithEgress(x, &policy.Facts{ClientName: "no name"}, "m1"); err == nil || !strings.Contains(err.Error(), "transport out: the HELO name") {
+	if _, err := set.WithEgress(x, &policy.Input{ClientName: "no name"}, "m1"); err == nil || !strings.Contains(err.Error(), "transport out: the HELO name") {
 		t.Errorf("WithEgress() with an invalid EHLO name = %v, want an error naming the transport", err)
 	}
 }
@@ -286,7 +286,7 @@ func TestTransportTLSSettingsApply(t *testing.T) {
 			cfg := server.Clone()
 			cfg.MaxVersion = tls.VersionTLS12
 			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": tlsServer(cfg, false)}}
-			set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial})
+			set := New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: n.dial})
 			s := siteWithEgress(t, set, egress.Settings{TLS: c.tls}, target(route.TLSVerify, host("them.example", "192.0.2.1", 0)))
 			conn, failure := s.Connect(t.Context(), nil)
 			if c.succeeds {
@@ -307,7 +307,7 @@ func TestRefusedConnectionHasItsOwnErrorKind(t *testing.T) {
 	dial := func(context.Context, netip.AddrPort) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 	}
-	set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: dial})
+	set := New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: dial})
 	_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{}).Connect(t.Context(), nil)
 	if failure == nil || failure.Kind != event.ErrorRefused {
 		t.Errorf("Connect() failure = %+v, want ErrorRefused", failure)
@@ -326,7 +326,7 @@ func TestPerHostLoginIsNotSentToFallbackHost(t *testing.T) {
 		}
 		commands := make(chan string, 16)
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": nil, "192.0.2.2": authServer(nil, commands, "235 in")}}
-		set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial})
+		set := New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: n.dial})
 		login := egress.Login{If: condition, User: "me", PasswordFile: secretFile(t, "geheim\n"), Over: egress.OverClear, PerHost: true}
 		to := target(route.TLSOff, host("first.example", "192.0.2.1", 0), host("second.example", "192.0.2.2", 1))
 		conn, failure := siteWithEgress(t, set, egress.Settings{Logins: []egress.Login{login}}, to).Connect(t.Context(), nil)

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/delivery/internal/uplink"
 	"quorumta/delivery/route"
+	"quorumta/delivery/uplink"
 )
 
 // These constants describe the model of the network.

@@ -3,7 +3,7 @@ package site
 import (
 	"time"
 
-	"quorumta/internal/policy/providers"
+	"quorumta/policy/providers"
 )
 
 // A host's connection limit may count all nodes together. A node that has met it tries for more only once a minute, so

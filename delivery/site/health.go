@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/route"
 )
 

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"time"
 
-	"quorumta/delivery/internal/failover"
-	"quorumta/internal/security/tlspolicy"
+	"quorumta/delivery/failover"
+	"quorumta/security/tlspolicy"
 )
 
 // The post-quantum key share makes a ClientHello larger than one packet, and some firewalls drop or reset such a
@@ -59,7 +59,7 @@ func (n *negotiation) recordHandshake(ctx context.Context, state *tls.Connection
 		return // the second handshake counts for TLS reporting
 	}
 	n.reportTLSResult(ctx, state, err)
-	if state == nil && !tlspolicy.Untrusted(err) {
+	if state == nil && !tlspolicy.IsVerificationError(err) {
 		return
 	}
 	set := n.set.deliverySet()

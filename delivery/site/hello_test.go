@@ -15,9 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
-	"quorumta/internal/security/loginbudget"
+	"quorumta/delivery/transport/smtpclient"
 	"quorumta/queue/event"
 )
 
@@ -78,7 +78,7 @@ func (f *firewall) behind(server *tls.Config, roots *x509.CertPool, implicit boo
 	n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": serve}}
 	issued := time.Now()
 	client := &tls.Config{RootCAs: roots, Time: func() time.Time { return issued }} // the certificate is short-lived
-	set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial, TLS: client})
+	set := New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: n.dial, TLS: client})
 	var log bytes.Buffer
 	set.Delegations().Log = slog.New(slog.NewTextHandler(&log, nil))
 	return set, &log
@@ -165,7 +165,7 @@ func TestSmallHelloIsRememberedAndLoggedOnce(t *testing.T) {
 		limited, cancel := context.WithTimeout(t.Context(), 45*time.Second) // as in a next hop check
 		defer cancel()
 		trial := set.NewTrial(to)
-		conn, failure := trial.Connect(limited, nil, loginbudget.Purpose{})
+		conn, failure := trial.Connect(limited, nil, limit.Purpose{})
 		if failure != nil || trial.Downgraded || f.takeHellos() != "Ls" {
 			t.Fatalf("the trial's failure is %+v, and Downgraded is %t", failure, trial.Downgraded)
 		}

@@ -12,8 +12,8 @@ import (
 
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/permits"
 )
 

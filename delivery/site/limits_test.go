@@ -11,8 +11,8 @@ import (
 	"quorumta/delivery/egress"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/queue/permits"
+	"quorumta/security/tlspolicy"
 )
 
 // permit is a Permit with a fixed number of connections and a fixed share of the rates.
@@ -162,7 +162,7 @@ func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
 	started := 0
 	for _, sender := range []tlspolicy.Sender{tlspolicy.NoRequirement, tlspolicy.TLSOptional, tlspolicy.RequireTLS} {
 		dest := target(route.TLSTry, host("a", "192.0.2.1", 0))
-		dest.Policy = new(tlspolicy.Checker).Policy(t.Context(), tlspolicy.Demand{Mode: tlspolicy.Try, Sender: sender})
+		dest.Policy = new(tlspolicy.Checker).Policy(t.Context(), tlspolicy.Requirements{Mode: tlspolicy.Try, Sender: sender})
 		dest.Key = "big" + dest.Policy.Class([]string{"a"})
 		s := set.Site(dest, Origin{})
 		for s.AcquireSlot() {

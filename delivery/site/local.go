@@ -7,8 +7,8 @@ import (
 	"go.opentelemetry.io/otel/codes"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/system/tracing"
-	"quorumta/internal/system/transcript"
+	"quorumta/internal/tracing"
+	"quorumta/telemetry/transcript"
 )
 
 // localConn wraps the connection of a transport that has no hosts.

@@ -8,16 +8,16 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
-	"quorumta/delivery/smtpc/sasl"
 	"quorumta/delivery/transport"
-	"quorumta/internal/security/loginbudget"
-	"quorumta/internal/system/transcript"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/security/sasl"
+	"quorumta/telemetry/transcript"
 )
 
 // Logins returns the budget of failed logins.
-func (s *Set) Logins() *loginbudget.Budget { return s.o.Logins }
+func (s *Set) Logins() *limit.LoginBudget { return s.o.Logins }
 
 // hostPort returns the name and port of a host.
 func hostPort(h route.Host) string {
@@ -25,7 +25,7 @@ func hostPort(h route.Host) string {
 }
 
 // authenticate logs in, and records the result for a trial. If it fails, conn is closed.
-func (n *negotiation) authenticate(ctx context.Context, conn *smtpc.Conn, credentials sasl.Login) (err error) {
+func (n *negotiation) authenticate(ctx context.Context, conn *smtpclient.Conn, credentials sasl.Login) (err error) {
 	send := func() error { return n.sendCredentials(ctx, conn, credentials) }
 	if t := n.set.trial; t != nil {
 		err = t.Login(credentials, send)
@@ -46,17 +46,17 @@ func (n *negotiation) authenticate(ctx context.Context, conn *smtpc.Conn, creden
 }
 
 // sendCredentials runs AUTH if the budget allows it, and otherwise returns the error of an earlier login.
-func (n *negotiation) sendCredentials(ctx context.Context, conn *smtpc.Conn, c sasl.Login) error {
-	login := loginbudget.Login{
+func (n *negotiation) sendCredentials(ctx context.Context, conn *smtpclient.Conn, c sasl.Login) error {
+	login := limit.Login{
 		User: c.User, Secrets: append([]string{c.Password, c.Token}, c.Mechanisms...), Host: hostPort(n.host), IP: n.host.Addr.String(),
 	}
-	failure := n.set.o.Logins.Try(ctx, login, n.set.o.LoginPurpose, func() *loginbudget.Failure {
+	failure := n.set.o.Logins.Try(ctx, login, n.set.o.LoginPurpose, func() *limit.LoginFailure {
 		err := conn.Auth(ctx, c, login.Host)
 		if err == nil {
 			return nil
 		}
 		// Tokens and certificates cannot be guessed, so servers do not lock accounts because of them.
-		return &loginbudget.Failure{Err: err, Rejected: c.Password != "" && sessionFailure("", "", err).Reply.Permanent()}
+		return &limit.LoginFailure{Err: err, Rejected: c.Password != "" && sessionFailure("", "", err).Reply.Permanent()}
 	})
 	if failure == nil {
 		return nil

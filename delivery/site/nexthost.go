@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"quorumta/delivery/limit"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
+	"quorumta/policy/providers"
 )
 
 const (
@@ -115,7 +115,7 @@ func (s *Site) awaitPace(ctx context.Context, timeout time.Duration) bool {
 		if wait == 0 {
 			return true
 		}
-		if !ctxtime.Sleep(ctx, wait) {
+		if !timeutil.Sleep(ctx, wait) {
 			break
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 )
 
 // probeConnectTimeout is the connect timeout per address for probes.

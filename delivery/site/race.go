@@ -13,8 +13,8 @@ import (
 	"go.opentelemetry.io/otel/codes"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/system/tracing"
-	"quorumta/internal/system/transcript"
+	"quorumta/internal/tracing"
+	"quorumta/telemetry/transcript"
 )
 
 func dialTCP(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/queue/event"
 )
 

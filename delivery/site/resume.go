@@ -3,7 +3,7 @@ package site
 import (
 	"crypto/tls"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 )
 
 // maxTLSSessions is the size of the TLS session cache shared by all destinations.

@@ -9,22 +9,22 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
+	"quorumta/delivery/transport/smtpclient"
 	"quorumta/smtp/smtptest"
 )
 
 // Sessions are not shared between TLS modes, and not resumed if the transport has its own CA file, which may
 // have changed.
 func TestTLSSessionsAreResumedPerSite(t *testing.T) {
-	cert, key := smtptest.Pair(t, "localhost")
-	server := smtptest.Postfix(t, "", "smtpd_tls_cert_file = "+cert, "smtpd_tls_key_file = "+key, "smtpd_tls_security_level = may")
+	cert, key := smtptest.WriteKeyPair(t, "localhost")
+	server := smtptest.StartPostfix(t, "", "smtpd_tls_cert_file = "+cert, "smtpd_tls_key_file = "+key, "smtpd_tls_security_level = may")
 	text, err := os.ReadFile(cert)
 	if err != nil {
 		t.Fatal(err)
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(text)
-	set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, TLS: &tls.Config{RootCAs: roots}})
+	set := New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, TLS: &tls.Config{RootCAs: roots}})
 	address := netip.MustParseAddrPort(server.Address)
 	resumed := func(mode route.TLSMode, place string, egressSettings *egress.Config) bool {
 		t.Helper()

@@ -7,14 +7,14 @@ import (
 	"net"
 
 	"quorumta/delivery/egress"
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
-	"quorumta/internal/security/tlspolicy"
-	"quorumta/internal/system/transcript"
+	"quorumta/delivery/transport/smtpclient"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/security/tlspolicy"
+	"quorumta/telemetry/transcript"
 )
 
 // smtps is the implicit TLS port (RFC 8314).
@@ -22,7 +22,7 @@ const smtps = 465
 
 // session is an open SMTP or LMTP session with one host. It implements transport.Conn.
 type session struct {
-	*smtpc.Conn
+	*smtpclient.Conn
 	peer transport.Peer
 	site *Site
 	host route.Host
@@ -43,9 +43,9 @@ type session struct {
 var (
 	_ verifier       = (*session)(nil)
 	_ envelopeProber = (*session)(nil)
-	// The LMTP transport gets these methods from smtpc.Conn too.
-	_ verifier       = (*smtpc.Conn)(nil)
-	_ envelopeProber = (*smtpc.Conn)(nil)
+	// The LMTP transport gets these methods from smtpclient.Conn too.
+	_ verifier       = (*smtpclient.Conn)(nil)
+	_ envelopeProber = (*smtpclient.Conn)(nil)
 )
 
 // Send implements transport.Conn. Recipients beyond the server's limit on domains per session get a locally
@@ -150,7 +150,7 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 	n.ends = tlspolicy.Endpoints{Local: ipString(nc.LocalAddr()), Remote: n.host.Addr.String()}
 	ctx = transcript.NewContext(ctx, n.openTranscript(n.host))
 	n.set.trial.recordConnection(n.host, n.ends.Local)
-	nc = smtpc.OnPath(nc, n.path)
+	nc = smtpclient.WrapOnPath(nc, n.path)
 	if n.usesImplicitTLS() {
 		tc, err := n.handshake(ctx, nc)
 		if err != nil {
@@ -170,7 +170,7 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 	if egressSettings != nil {
 		o.Hostname = cmp.Or(egressSettings.Name, o.Hostname)
 	}
-	conn, err := smtpc.Greet(ctx, nc, o)
+	conn, err := smtpclient.Greet(ctx, nc, o)
 	if err == nil {
 		err = n.startTLS(ctx, conn)
 	}
@@ -192,7 +192,7 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 }
 
 // peer returns the identity, capabilities and limits of the remote host.
-func (n *negotiation) peer(conn *smtpc.Conn) transport.Peer {
+func (n *negotiation) peer(conn *smtpclient.Conn) transport.Peer {
 	offers := conn.Extensions()
 	p := transport.Peer{
 		Host: n.host.Name, IP: n.host.Addr.String(), TLS: describeTLS(conn.TLS(), n.rule),
@@ -212,7 +212,7 @@ func (n *negotiation) peer(conn *smtpc.Conn) transport.Peer {
 
 // login authenticates the session. A failure is attributed to the destination, not to a message, and its text
 // names the user and the reason.
-func (n *negotiation) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Failure {
+func (n *negotiation) login(ctx context.Context, conn *smtpclient.Conn, l *egress.Login) *Failure {
 	h := n.host
 	secret := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
 	// With an optional login the TLS policy accepts any host, so verify the certificate here.

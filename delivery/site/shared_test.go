@@ -11,13 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/rpc"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
-	"quorumta/queue/call"
 	"quorumta/queue/permits"
 )
 
@@ -30,7 +30,7 @@ type town struct {
 	// messageTime is the duration of a delivery, and latency the longest duration of an RPC.
 	messageTime, latency time.Duration
 	// onSent, if not nil, is called for each delivery with mu held.
-	onSent func(*window.Job)
+	onSent func(*activequeue.Job)
 
 	mu      sync.Mutex
 	leaders []lead // by shard, from 1
@@ -47,14 +47,14 @@ type lead struct {
 
 // node is one simulated node.
 type node struct {
-	call.Members // nil; only the methods below are called
-	call.Leaders
+	rpc.Members // nil; only the methods below are called
+	rpc.Leaders
 	town    *town
 	name    string
 	permits *permits.Node
 	sites   *site.Set
 	site    *site.Site
-	window  *window.Window
+	window  *activequeue.Window
 }
 
 func (w *town) lead(shard uint16) lead {
@@ -72,7 +72,7 @@ func (w *town) add(name string) {
 	})
 	n.sites = sites
 	n.site = sites.Site(route.Target{Key: "big", Named: true, Hosts: []route.Host{{Name: "mx", Addr: netip.MustParseAddr("192.0.2.1")}}}, site.Origin{})
-	n.window = window.New(window.Limits{
+	n.window = activequeue.New(activequeue.Limits{
 		Jobs: 4000, Connections: 100, Pressed: func() bool { return false },
 	}, time.Now)
 	w.nodes = append(w.nodes, n)
@@ -127,7 +127,7 @@ func (n *node) deliver() {
 }
 
 // work delivers messages over one connection.
-func (n *node) work(l *window.DestinationQueue) {
+func (n *node) work(l *activequeue.DestinationQueue) {
 	var wait time.Duration
 	for connected := false; ; {
 		j := n.window.Next(l, wait, func() bool { return false })
@@ -188,17 +188,17 @@ func (w *town) move(shard uint16, to *node) {
 	}
 	set(lead{nil, old.term})
 	if old.node != nil {
-		old.node.window.RemoveLeadership(window.Leadership{Shard: shard, Term: old.term})
+		old.node.window.RemoveLeadership(activequeue.Leadership{Shard: shard, Term: old.term})
 	}
 	time.Sleep(100 * time.Millisecond)
 	set(lead{to, old.term + 1})
 	time.Sleep(100 * time.Millisecond)
-	o := window.Leadership{Shard: shard, Term: old.term + 1}
+	o := activequeue.Leadership{Shard: shard, Term: old.term + 1}
 	to.window.AddLeadership(o)
 	for i := range 300 {
-		k := window.Key{Office: o, ID: mail.MessageID(fmt.Sprint(i))}
+		k := activequeue.Key{Office: o, ID: mail.MessageID(fmt.Sprint(i))}
 		to.window.Admit(k)
-		j := &window.Job{Key: k, Recipients: []uint32{0}}
+		j := &activequeue.Job{Key: k, Recipients: []uint32{0}}
 		if to.window.Add(j, to.site) {
 			w.running.Go(func() { to.work(j.Lane) })
 		}

@@ -8,26 +8,25 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/egress"
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/uplink"
+	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
-	"quorumta/delivery/warmup"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/security/loginbudget"
-	"quorumta/internal/system/textfile"
-	"quorumta/internal/system/transcript"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/delivery/uplink"
+	"quorumta/internal/textfile"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 	"quorumta/queue/permits"
+	"quorumta/telemetry/transcript"
 )
 
 // Options configures a Set. A zero field selects the default.
 type Options struct {
-	SMTP smtpc.Options
+	SMTP smtpclient.Options
 	// TLS holds the trusted roots for WebPKI verification. It defaults to the system roots.
 	TLS *tls.Config
 	// Concurrency is the maximum number of connections per destination (default 20). NamedConcurrency applies
@@ -52,11 +51,11 @@ type Options struct {
 	// Tokens supplies OAuth tokens for authentication. It may be nil.
 	Tokens Tokens
 	// Logins limits failed logins. All sets of a process should share it. It defaults to a new budget.
-	Logins *loginbudget.Budget
+	Logins *limit.LoginBudget
 	// LoginPurpose says why the set logs in. It defaults to mail that is waiting.
-	LoginPurpose loginbudget.Purpose
+	LoginPurpose limit.Purpose
 	// WarmUp limits the volume of IP addresses being warmed up. If nil, they are not limited.
-	WarmUp *warmup.Tracker
+	WarmUp *limit.WarmUpTracker
 	// Transcripts, if not nil, receives the dialogues that operators capture.
 	Transcripts *transcript.Recorder
 	// Dial opens connections. It defaults to plain TCP.
@@ -86,7 +85,7 @@ func (o Options) withDefaults() Options {
 	set(&o.SuspendMost, 5*time.Minute)
 	set(&o.PlaintextAfter, 5*time.Minute)
 	if o.Logins == nil {
-		o.Logins = loginbudget.New()
+		o.Logins = limit.NewLoginBudget()
 	}
 	if o.Dial == nil {
 		o.Dial = dialTCP
@@ -167,7 +166,7 @@ type Transport struct {
 	// Local opens connections for a transport without hosts. If nil, mail goes to the target's hosts.
 	Local transport.Opener
 	// SMTP configures sessions with the target's hosts.
-	SMTP smtpc.Options
+	SMTP smtpclient.Options
 	// Egress holds the egress settings. If nil, the system defaults apply.
 	Egress *egress.Settings
 	// Recipients is the maximum number of recipients per delivery, or 0 for no limit.

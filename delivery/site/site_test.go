@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
+	"quorumta/delivery/transport/smtpclient"
 	"quorumta/queue/event"
 )
 
@@ -84,7 +84,7 @@ func target(mode route.TLSMode, hosts ...route.Host) route.Target {
 }
 
 func newSet(n *network) *Set {
-	return New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial})
+	return New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: n.dial})
 }
 
 func healthy() func(net.Conn) { return scriptedServer("220 hi", "250 them") }

@@ -6,7 +6,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/mail"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/state"
 )
 
 func TestStaleReadsOneRecipientUntilTheMailIsGone(t *testing.T) {
@@ -14,14 +14,14 @@ func TestStaleReadsOneRecipientUntilTheMailIsGone(t *testing.T) {
 	for i := range 100 {
 		s.RecordFailure(queuedFor(fmt.Sprint(i)), 0, Undelivered{})
 	}
-	waiting := &roster.Recipient{Phase: roster.Pending}
+	waiting := &state.Recipient{Phase: state.Pending}
 	for _, x := range []struct {
-		recipient *roster.Recipient
+		recipient *state.Recipient
 		stale     bool
 		reads     int
 	}{{waiting, false, 1}, {waiting, false, 1}, {nil, true, maxWaiters}, {nil, true, 0}} {
 		reads := 0
-		stale := s.Stale(func(mail.MessageID, uint32) *roster.Recipient {
+		stale := s.Stale(func(mail.MessageID, uint32) *state.Recipient {
 			reads++
 			return x.recipient
 		})

@@ -9,14 +9,14 @@ import (
 
 	"go.opentelemetry.io/otel/codes"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
-	"quorumta/internal/security/tlspolicy"
-	"quorumta/internal/system/tracing"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/security/tlspolicy"
 )
 
 // policyOf returns the TLS policy of a target.
@@ -37,7 +37,7 @@ func (n *negotiation) usesImplicitTLS() bool {
 }
 
 // startTLS issues STARTTLS if the policy calls for it and the session is not yet encrypted.
-func (n *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
+func (n *negotiation) startTLS(ctx context.Context, conn *smtpclient.Conn) error {
 	switch {
 	case conn.TLS() != nil:
 		n.recordHandshake(ctx, conn.TLS(), nil)
@@ -62,7 +62,7 @@ func (n *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 func (n *negotiation) handshake(ctx context.Context, nc net.Conn) (net.Conn, error) {
 	ctx, span := tracing.Start(ctx, "tls")
 	defer span.End()
-	tc, err := smtpc.Handshake(ctx, nc, n.clientTLSConfig(), n.handshakeTimeout(ctx))
+	tc, err := smtpclient.Handshake(ctx, nc, n.clientTLSConfig(), n.handshakeTimeout(ctx))
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
 		return nil, err
@@ -92,7 +92,7 @@ func (n *negotiation) reportTLSResult(ctx context.Context, state *tls.Connection
 func (n *negotiation) toFailure(err error) *Failure {
 	f := sessionFailure(n.host.Name, n.host.Addr.String(), err)
 	n.timedOut = n.timedOut || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
-	if tlspolicy.Untrusted(err) || f.Kind == event.ErrorTLSRequired {
+	if tlspolicy.IsVerificationError(err) || f.Kind == event.ErrorTLSRequired {
 		policyErr := policyFailure(n.host, n.rule.Failed(f.Reply.Text))
 		f.Reply = policyErr.Reply
 		f.Final = policyErr.Final

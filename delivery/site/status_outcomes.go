@@ -8,7 +8,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // Outcomes is what a destination has recently done with its recipients, as seen by this node.
@@ -78,7 +77,7 @@ type waiter struct {
 }
 
 // FindRecipient returns the status of recipient n of a queued message, or nil.
-type FindRecipient func(id mail.MessageID, n uint32) *roster.Recipient
+type FindRecipient func(id mail.MessageID, n uint32) *state.Recipient
 
 // isWaiting reports whether the recipient is still queued, and has not been deferred elsewhere since it was sampled.
 func (w *waiter) isWaiting(find FindRecipient) bool {

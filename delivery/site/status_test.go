@@ -10,14 +10,13 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // queuedFor returns a queued message with one recipient.
 func queuedFor(local string) *state.Message {
 	return &state.Message{
 		Accepted:   event.Accepted{ID: mail.MessageID(local)},
-		Recipients: []roster.Recipient{{Recipient: mail.Recipient{Address: mail.Address{Local: local, Domain: "a.example"}}}},
+		Recipients: []state.Recipient{{Recipient: mail.Recipient{Address: mail.Address{Local: local, Domain: "a.example"}}}},
 	}
 }
 
@@ -54,11 +53,11 @@ func TestFailureIsStaleOnceItsCauseHasGone(t *testing.T) {
 	}{
 		"deferral not yet committed": {Undelivered{}, func(*Set, *state.Message) {}, false},
 		"still deferred":             {Undelivered{}, func(_ *Set, m *state.Message) { deferWith(m, refused.Reply); time.Sleep(2 * failureTTL) }, false},
-		"delivered elsewhere":        {Undelivered{}, func(_ *Set, m *state.Message) { m.Recipients[0].Phase = roster.Delivered }, true},
+		"delivered elsewhere":        {Undelivered{}, func(_ *Set, m *state.Message) { m.Recipients[0].Phase = state.Delivered }, true},
 		"deferred elsewhere": {Undelivered{}, func(_ *Set, m *state.Message) {
 			deferWith(m, mail.Reply{Text: "dial 192.0.2.1:26: connection refused"})
 		}, true},
-		"taken by another upstream":  {Undelivered{PassedOn: true}, func(_ *Set, m *state.Message) { m.Recipients[0].Phase = roster.Delivered }, false},
+		"taken by another upstream":  {Undelivered{PassedOn: true}, func(_ *Set, m *state.Message) { m.Recipients[0].Phase = state.Delivered }, false},
 		"rejected":                   {Undelivered{Permanent: true}, func(*Set, *state.Message) {}, false},
 		"rejected long ago":          {Undelivered{Permanent: true}, func(*Set, *state.Message) { time.Sleep(failureTTL) }, true},
 		"rejected under old routers": {Undelivered{Permanent: true}, func(s *Set, _ *state.Message) { s.Supersede() }, true},
@@ -69,7 +68,7 @@ func TestFailureIsStaleOnceItsCauseHasGone(t *testing.T) {
 			x.failure.Why = refused
 			s.RecordFailure(m, 0, x.failure)
 			x.then(set, m)
-			if got := s.Stale(func(_ mail.MessageID, n uint32) *roster.Recipient { return &m.Recipients[n] }); got != x.stale {
+			if got := s.Stale(func(_ mail.MessageID, n uint32) *state.Recipient { return &m.Recipients[n] }); got != x.stale {
 				t.Errorf("%s: Stale() = %v, want %v", name, got, x.stale)
 			}
 		})

@@ -3,7 +3,7 @@ package site
 import (
 	"time"
 
-	"quorumta/internal/policy/providers"
+	"quorumta/policy/providers"
 )
 
 const (

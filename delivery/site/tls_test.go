@@ -22,8 +22,8 @@ import (
 	"testing"
 
 	"quorumta/delivery/route"
-	"quorumta/delivery/smtpc"
-	"quorumta/internal/test/certs"
+	"quorumta/delivery/transport/smtpclient"
+	"quorumta/internal/testenv"
 	"quorumta/queue/event"
 )
 
@@ -42,7 +42,7 @@ func certified(t *testing.T, name string, key crypto.Signer, negative bool) (*tl
 	t.Helper()
 	serial := []byte("serial")
 	setSerial := func(c *x509.Certificate) { c.SerialNumber = new(big.Int).SetBytes(serial) }
-	der := certs.New(t, certs.Spec{Names: []string{name}, CA: true, Key: key, Edit: setSerial}).Leaf.Raw
+	der := testenv.NewCert(t, testenv.CertSpec{Names: []string{name}, CA: true, Key: key, Edit: setSerial}).Leaf.Raw
 	if negative { // a root's signature is not verified
 		der = bytes.Replace(der, serial, []byte("\xf3erial"), 1)
 	}
@@ -163,7 +163,7 @@ func TestTLSModes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": tlsServer(c.server, c.port == 465)}}
-			set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial, TLS: &tls.Config{RootCAs: roots[c.server]}})
+			set := New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: n.dial, TLS: &tls.Config{RootCAs: roots[c.server]}})
 			h := host(c.host, "192.0.2.1", 0)
 			h.Port = c.port
 			conn, failure := set.Site(target(c.mode, h), Origin{}).Connect(t.Context(), nil)

@@ -5,7 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/queue/event"
 )
 

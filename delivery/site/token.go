@@ -8,10 +8,10 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
-	"quorumta/internal/security/tlspolicy"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/security/tlspolicy"
 )
 
 // Tokens supplies the OAuth tokens that the relay obtains itself, by name. It is called concurrently and may

@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/egress"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
 	"quorumta/mail"
 )
 
@@ -32,7 +32,7 @@ type turns struct {
 
 // delivery is a job and the time at which it was sent.
 type delivery struct {
-	job *window.Job
+	job *activequeue.Job
 	at  time.Time
 }
 
@@ -41,7 +41,7 @@ func withTurns(t *testing.T, n int, rule limit.Rule, f func(*turns)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		w := &turns{town: &town{ctx: ctx, leaders: make([]lead, n+3), rule: rule, messageTime: messageTime, latency: 2 * time.Millisecond}}
-		w.onSent = func(j *window.Job) { w.delivered = append(w.delivered, delivery{j, time.Now()}) }
+		w.onSent = func(j *activequeue.Job) { w.delivered = append(w.delivered, delivery{j, time.Now()}) }
 		for i := range n {
 			w.add(fmt.Sprint("n", i+1))
 		}
@@ -49,7 +49,7 @@ func withTurns(t *testing.T, n int, rule limit.Rule, f func(*turns)) {
 			w.leaders[shard] = lead{w.nodes[shard%n], 1}
 		}
 		for i, node := range w.nodes {
-			node.window.AddLeadership(window.Leadership{Shard: uint16(i), Term: 1})
+			node.window.AddLeadership(activequeue.Leadership{Shard: uint16(i), Term: 1})
 			w.running.Go(func() { node.permits.Run(ctx) })
 			w.running.Go(node.deliver)
 		}
@@ -71,14 +71,16 @@ func withTurns(t *testing.T, n int, rule limit.Rule, f func(*turns)) {
 }
 
 // queue adds count jobs like j on a node.
-func (w *turns) queue(node, count int, j window.Job) { w.queueAt(w.nodes[node].site, node, count, j) }
+func (w *turns) queue(node, count int, j activequeue.Job) {
+	w.queueAt(w.nodes[node].site, node, count, j)
+}
 
-func (w *turns) queueAt(s *site.Site, node, count int, like window.Job) {
+func (w *turns) queueAt(s *site.Site, node, count int, like activequeue.Job) {
 	n := w.nodes[node]
 	for range count {
 		w.added++
 		j := like
-		j.Key = window.Key{Office: window.Leadership{Shard: uint16(node), Term: 1}, ID: mail.MessageID(fmt.Sprint(w.added))}
+		j.Key = activequeue.Key{Office: activequeue.Leadership{Shard: uint16(node), Term: 1}, ID: mail.MessageID(fmt.Sprint(w.added))}
 		j.Recipients, j.Accepted = []uint32{0}, time.Now()
 		n.window.Admit(j.Key)
 		if n.window.Add(&j, s) {
@@ -101,17 +103,17 @@ func (w *turns) since(start time.Time, sender string) (count int, longest time.D
 }
 
 var (
-	news    = window.Job{Application: mail.NamedApplication("news"), Sender: "news@x.example"}
-	billing = window.Job{Application: mail.NamedApplication("billing"), Sender: "billing@x.example"}
-	codes   = window.Job{Application: mail.NamedApplication("codes"), Sender: "codes@x.example"}
+	news    = activequeue.Job{Application: mail.NamedApplication("news"), Sender: "news@x.example"}
+	billing = activequeue.Job{Application: mail.NamedApplication("billing"), Sender: "billing@x.example"}
+	codes   = activequeue.Job{Application: mail.NamedApplication("codes"), Sender: "codes@x.example"}
 )
 
 // Each of three nodes gets a message a second, while some or all of them have a backlog.
 func TestSingleMessagesLeavePromptlyAndDestinationStaysBusy(t *testing.T) {
-	sameApplication := window.Job{Application: news.Application, Sender: codes.Sender}
+	sameApplication := activequeue.Job{Application: news.Application, Sender: codes.Sender}
 	for _, connections := range []int{1, 2, 4} {
 		for _, backlogs := range []int{1, 3} {
-			for _, single := range []window.Job{codes, sameApplication} {
+			for _, single := range []activequeue.Job{codes, sameApplication} {
 				t.Run(fmt.Sprintf("%d connections, %d backlogs, %s", connections, backlogs, single.Application), func(t *testing.T) {
 					withTurns(t, 3, limit.Rule{Connections: connections}, func(w *turns) {
 						for node := range backlogs {
@@ -144,9 +146,9 @@ func TestBacklogsOnDifferentNodesShareLimit(t *testing.T) {
 	urgent.Priority = 5
 	for _, rule := range []limit.Rule{{Connections: 1}, {Connections: 2}, {MessagesPerMinute: 300}, {Connections: 1, MessagesPerMinute: 300}} {
 		for name, c := range map[string]struct {
-			others []window.Job
+			others []activequeue.Job
 			want   float64
-		}{"applications": {[]window.Job{billing, codes}, 1.0 / 3}, "priorities": {[]window.Job{urgent}, 1.0 / 8}} {
+		}{"applications": {[]activequeue.Job{billing, codes}, 1.0 / 3}, "priorities": {[]activequeue.Job{urgent}, 1.0 / 8}} {
 			t.Run(fmt.Sprint(name, rule.Describe()), func(t *testing.T) {
 				withTurns(t, 3, rule, func(w *turns) {
 					w.queue(0, 1000, news)

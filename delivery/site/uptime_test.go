@@ -12,9 +12,8 @@ import (
 	"quorumta/delivery/egress"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/security/loginbudget"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 	"quorumta/queue/permits"
 )
@@ -113,7 +112,7 @@ func TestSuccessfulTrialEndsOnlyTheOutageThatItDisproves(t *testing.T) {
 			s := set.Site(failing, Origin{})
 			s.SetBroken(name == "breaks off transactions")
 			s.RecordConnectionFailure(Failure{Kind: event.ErrorLost})
-			conn, failure := set.NewTrial(tried).Connect(t.Context(), nil, loginbudget.Purpose{})
+			conn, failure := set.NewTrial(tried).Connect(t.Context(), nil, limit.Purpose{})
 			if failure != nil {
 				t.Fatal(failure)
 			}

@@ -3,7 +3,7 @@ package site
 import (
 	"context"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 	"quorumta/mail"

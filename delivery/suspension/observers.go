@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"quorumta/delivery/site"
-	"quorumta/internal/policy/providers"
+	"quorumta/policy/providers"
 )
 
 // observerFor returns the value of Throttle.Node for a reply of class c. A limit on an account applies to all nodes. So

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"quorumta/delivery/site"
-	"quorumta/internal/system/hopname"
+	"quorumta/internal/netutil"
 )
 
 // HasSuspensions reports whether an operator has suspended any mail.
@@ -36,13 +36,13 @@ func (w *Watcher) OfHop(hop string, sites []*site.Site) (key string) {
 	if key != "" || t == nil {
 		return key
 	}
-	names := hopname.Hosts(hop)
-	for _, host := range hopname.Hosts(hop) {
+	names := netutil.NextHopHosts(hop)
+	for _, host := range netutil.NextHopHosts(hop) {
 		name, _, _ := net.SplitHostPort(host)
 		names = append(names, name)
 	}
 	for name := range t.expiries[OfSite] {
-		if strings.EqualFold(hopname.Of(name), hop) && site.AddressKey(name) == "" { // a pool has further addresses
+		if strings.EqualFold(netutil.NextHopKey(name), hop) && site.AddressKey(name) == "" { // a pool has further addresses
 			names = append(names, name)
 		}
 	}

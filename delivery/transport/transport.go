@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // Opener is a configured transport that needs no next-hop hosts.
@@ -106,7 +106,7 @@ type Source interface {
 	// Open opens the content from its beginning.
 	Open() (io.ReadCloser, error)
 	// Facts returns the policy variables for recipient i. They must not be modified.
-	Facts(i int) *policy.Facts
+	Facts(i int) *policy.Input
 }
 
 // Result holds the replies to one message. A reply with Code 0 was not received.

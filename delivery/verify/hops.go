@@ -9,11 +9,11 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
+	"quorumta/security/tlspolicy"
 )
 
 const (
@@ -89,7 +89,7 @@ func NewHops(o HopsOptions) *Hops {
 // Recipient reports whether the next hop accepts facts.Rcpt. It returns false if the routers reject the
 // address, and true if its transport does not allow a callout. An error is a temporary failure, such as a 4xx
 // reply.
-func (h *Hops) Recipient(ctx context.Context, facts *policy.Facts) (bool, error) {
+func (h *Hops) Recipient(ctx context.Context, facts *policy.Input) (bool, error) {
 	d, f, err := resolveRecipient(ctx, h.o.Router(), facts)
 	if err != nil {
 		return false, err
@@ -99,7 +99,7 @@ func (h *Hops) Recipient(ctx context.Context, facts *policy.Facts) (bool, error)
 
 // Sender reports whether the next hop for facts.Sender would accept a DSN to it. If no router matches its
 // domain, the MX hosts are queried. The null sender is always valid.
-func (h *Hops) Sender(ctx context.Context, facts *policy.Facts) (bool, error) {
+func (h *Hops) Sender(ctx context.Context, facts *policy.Input) (bool, error) {
 	if facts.Sender.IsNull() {
 		return true, nil
 	}
@@ -118,7 +118,7 @@ func (h *Hops) Sender(ctx context.Context, facts *policy.Facts) (bool, error) {
 
 // callout reports whether the target of d accepts f.Rcpt, using the cache if possible. If there is no host to
 // query, only a Fail decision yields false.
-func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (bool, error) {
+func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Input) (bool, error) {
 	if d.Kind != route.Deliver || !h.o.Sites.Verifies(d.Target) {
 		return d.Kind != route.Fail, nil
 	}

@@ -17,10 +17,9 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc"
-	"quorumta/delivery/transport/lmtp"
-	"quorumta/internal/policy"
+	"quorumta/delivery/transport/smtpclient"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // host is an in-memory next hop. Its reply to RCPT depends on the local part: "no…" is rejected, "later…" is
@@ -114,18 +113,18 @@ func hops(t *testing.T, h *host) *Hops {
 		t.Fatal(err)
 	}
 	return NewHops(HopsOptions{
-		Sites:  site.New(site.Options{SMTP: smtpc.Options{Hostname: "relay.example"}, Dial: h.dial}),
+		Sites:  site.New(site.Options{SMTP: smtpclient.Options{Hostname: "relay.example"}, Dial: h.dial}),
 		Router: func() *route.Table { return table }, Exchangers: exchangers,
 	})
 }
 
-func facts(t *testing.T, rcpt string) *policy.Facts {
+func facts(t *testing.T, rcpt string) *policy.Input {
 	t.Helper()
 	a, err := mail.ParseAddress(rcpt)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &policy.Facts{Rcpt: a, Sender: a}
+	return &policy.Input{Rcpt: a, Sender: a}
 }
 
 func TestRecipientCalloutsAreCached(t *testing.T) {
@@ -211,7 +210,7 @@ func TestSenderCalloutFallsBackToMX(t *testing.T) {
 		if queried := h.seen(); len(queried) != 4 {
 			t.Errorf("callouts = %q, want 4", queried)
 		}
-		if accepted, err := hops.Sender(t.Context(), &policy.Facts{}); !accepted || err != nil || len(h.seen()) > 0 {
+		if accepted, err := hops.Sender(t.Context(), &policy.Input{}); !accepted || err != nil || len(h.seen()) > 0 {
 			t.Errorf("Sender() of the null sender = %v, %v, want true without a callout", accepted, err)
 		}
 	})
@@ -274,10 +273,10 @@ func TestLMTPSocketIsQueriedOnlyIfEnabled(t *testing.T) {
 	}()
 	for _, verifies := range []bool{false, true} {
 		h := hops(t, &host{})
-		server := lmtp.New(lmtp.Options{Socket: dir + "/s", SMTP: smtpc.Options{Hostname: "relay.example"}})
+		server := smtpclient.NewLMTPServer(smtpclient.LMTPOptions{Socket: dir + "/s", SMTP: smtpclient.Options{Hostname: "relay.example"}})
 		h.o.Sites.SetTransports(map[string]site.Transport{"mailboxes": {Local: server, Verifies: verifies}})
 		for local, want := range map[string]bool{"ann": true, "nobody": !verifies} {
-			if got, err := h.Recipient(t.Context(), &policy.Facts{Rcpt: mail.Address{Local: local, Domain: "local.example"}}); got != want || err != nil {
+			if got, err := h.Recipient(t.Context(), &policy.Input{Rcpt: mail.Address{Local: local, Domain: "local.example"}}); got != want || err != nil {
 				t.Errorf("Verifies %v: Recipient(%s) = %v, %v, want %v", verifies, local, got, err, want)
 			}
 		}

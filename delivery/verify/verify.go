@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // maxAliasDepth limits how many nested aliases are followed. An address beyond it counts as valid.
@@ -17,7 +17,7 @@ const maxAliasDepth = 30
 // Refusal returns the reply with which the routers reject facts.Rcpt, or "" if they accept it. An address
 // counts as valid if routing depends on the message content, or if it is an alias with several targets. An
 // error is a temporary failure.
-func Refusal(ctx context.Context, table *route.Table, facts *policy.Facts) (string, error) {
+func Refusal(ctx context.Context, table *route.Table, facts *policy.Input) (string, error) {
 	d, _, err := resolveRecipient(ctx, table, facts)
 	if err != nil || d.Kind != route.Fail {
 		return "", err
@@ -28,7 +28,7 @@ func Refusal(ctx context.Context, table *route.Table, facts *policy.Facts) (stri
 // resolveRecipient routes facts.Rcpt, following single-target aliases until an address fails or is
 // deliverable. It returns that decision and that address's variables. The decision is zero if the result
 // cannot be determined this way.
-func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Facts) (route.Decision, *policy.Facts, error) {
+func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Input) (route.Decision, *policy.Input, error) {
 	if table == nil {
 		return route.Decision{}, nil, errors.New("cannot verify the address because the routers have not been loaded yet")
 	}

@@ -10,8 +10,8 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 func compile(t *testing.T, expr string) (*policy.Condition, *policy.Text) {
@@ -67,7 +67,7 @@ func TestRefusalFollowsRoutersAndAliases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		facts := &policy.Facts{Rcpt: rcpt, ClientIP: netip.MustParseAddr("192.0.2.1")}
+		facts := &policy.Input{Rcpt: rcpt, ClientIP: netip.MustParseAddr("192.0.2.1")}
 		reply, err := Refusal(t.Context(), table, facts)
 		if err != nil {
 			reply = "error"
@@ -77,10 +77,10 @@ func TestRefusalFollowsRoutersAndAliases(t *testing.T) {
 		}
 	}
 	rcpt := mail.Address{Local: "round", Domain: "corp.example"}
-	if reply, err := Refusal(t.Context(), table, &policy.Facts{Rcpt: rcpt}); err == nil && strings.HasPrefix(reply, "5") {
+	if reply, err := Refusal(t.Context(), table, &policy.Input{Rcpt: rcpt}); err == nil && strings.HasPrefix(reply, "5") {
 		t.Errorf("Refusal() for an alias loop = %q, want no permanent rejection", reply)
 	}
-	if _, err := Refusal(t.Context(), nil, &policy.Facts{}); err == nil {
+	if _, err := Refusal(t.Context(), nil, &policy.Input{}); err == nil {
 		t.Error("Refusal() without routers succeeded, want an error")
 	}
 }

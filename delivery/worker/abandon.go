@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
 )
 
 // reroutePollInterval is how often an attempt that is still connecting checks whether its mail has been rerouted.
@@ -50,9 +50,9 @@ func (w *worker) untilRerouted(parent context.Context, a *Attempt) (ctx context.
 }
 
 // giveUpRerouted ends an attempt whose mail has been rerouted, so that it is routed again at once.
-func (w *worker) giveUpRerouted(a *Attempt, j *window.Job) {
+func (w *worker) giveUpRerouted(a *Attempt, j *activequeue.Job) {
 	if a.proposed {
-		w.recordAsync(a, j, sameVerdict(a.recipients, outcome.Returned, site.Failure{}), failover.ShedConnection)
+		w.recordAsync(a, j, uniformVerdicts(a.recipients, outcome.Returned, site.Failure{}), failover.ShedConnection)
 		return
 	}
 	w.unrecorded.Release(a.weight)

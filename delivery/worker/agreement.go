@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/state"
 )
 
 const (
@@ -46,8 +46,8 @@ func rejectsContent(v *outcome.Verdict) bool {
 	return v.Kind == event.ErrorContent && v.Reply.Permanent() && breaker.Classify(v.Kind, v.Class, v.Reply) != breaker.Access
 }
 
-// hasSecondOpinion reports whether two nodes have had the content rejected in the same way.
-func hasSecondOpinion(results []nodeResult) bool {
+// isConfirmedByTwoNodes reports whether two nodes have had the content rejected in the same way.
+func isConfirmedByTwoNodes(results []nodeResult) bool {
 	for i := range results {
 		v := &results[i].Verdict
 		same := func(other nodeResult) bool {
@@ -77,7 +77,7 @@ func (r *nodeResult) confirms(failed *nodeResult) bool {
 //
 // A failure is permanent if all nodes agree. If one of them cannot tell, it becomes permanent after maxConfirmWait. If
 // one of them contradicts it, it stays temporary.
-func chooseResult(results []nodeResult, complete bool, r *roster.Recipient, now time.Time) (int, outcome.Verdict) {
+func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now time.Time) (int, outcome.Verdict) {
 	chosen := -1
 	for i := range results {
 		if results[i].Verdict.What == outcome.Failed && (chosen < 0 || results[i].Stage > results[chosen].Stage) {
@@ -98,7 +98,7 @@ func chooseResult(results []nodeResult, complete bool, r *roster.Recipient, now 
 	}
 	v := failed.Verdict
 	unanimous := complete && !slices.ContainsFunc(results, func(other nodeResult) bool { return !other.confirms(failed) })
-	if unanimous || hasSecondOpinion(results) {
+	if unanimous || isConfirmedByTwoNodes(results) {
 		return chosen, v
 	}
 	var waited time.Duration

@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/state"
 )
 
 // Each case repeats the same results at the times that chooseResult asks for.
@@ -41,7 +41,7 @@ func TestWhenAFailureBecomesPermanent(t *testing.T) {
 	} {
 		start := time.Unix(1e9, 0)
 		now := start
-		var r roster.Recipient
+		var r state.Recipient
 		for now.Sub(start) < never {
 			_, v := chooseResult(x.results, x.complete, &r, now)
 			if v.What == outcome.Failed {

@@ -9,24 +9,23 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/egress"
 	"quorumta/delivery/failures"
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/sorting"
 	"quorumta/delivery/transport"
-	"quorumta/internal/policy"
-	"quorumta/internal/security/tlspolicy"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
+	"quorumta/security/tlspolicy"
 )
 
 // claimTimeout is how long a claim may take to be committed.
@@ -79,7 +78,7 @@ type Attempt struct {
 	delegated      event.Delegation
 
 	pool       *Pool
-	leader     *office.Leader
+	leader     *leader.Leader
 	recipients []uint32
 	startedAt  time.Time
 	// form is the message as it is sent, after conversion and signing.
@@ -100,10 +99,10 @@ type Attempt struct {
 	// proposed is set once the claim has been proposed. claiming is non-nil until its result is known, and
 	// claimErr is set if it failed.
 	proposed bool
-	claiming *office.PendingClaim
+	claiming *leader.PendingClaim
 	claimErr error
 	// claim is valid after awaitClaim has succeeded.
-	claim     office.Claim
+	claim     leader.Claim
 	claimSpan trace.Span
 	// weight is how much of the worker's unrecorded semaphore the claim holds.
 	weight int64
@@ -111,7 +110,7 @@ type Attempt struct {
 
 // NewAttempt returns an attempt for the given recipients of m. recipients is nil if the attempt only records
 // outcomes for recipients that are not tried.
-func (p *Pool) NewAttempt(q *office.Leader, m *state.Message, recipients []uint32) *Attempt {
+func (p *Pool) NewAttempt(q *leader.Leader, m *state.Message, recipients []uint32) *Attempt {
 	return &Attempt{
 		pool: p, leader: q, recipients: recipients, startedAt: p.o.Now(),
 		Attempt: outcome.Attempt{
@@ -122,7 +121,7 @@ func (p *Pool) NewAttempt(q *office.Leader, m *state.Message, recipients []uint3
 }
 
 // contentOpener returns the value of outcome.Attempt.Content for m.
-func contentOpener(q *office.Leader, m *state.Message) func() (io.ReadCloser, error) {
+func contentOpener(q *leader.Leader, m *state.Message) func() (io.ReadCloser, error) {
 	return func() (io.ReadCloser, error) { return q.Open(&m.Accepted) }
 }
 
@@ -167,12 +166,12 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 	accepted := &a.Message.Accepted
 	l := outgoing.Input{
 		ID: accepted.ID, Content: content, Open: a.Content, Size: accepted.Size,
-		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: sorting.Forwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceFields(),
+		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: recipient.IsForwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceFields(),
 		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Queue.Time(), Transport: a.Transport,
 		Untrusted: func() bool { return a.pool.o.Queue.IsKnownUntrusted(accepted) },
 	}
 	l.SetDoubleBounce(accepted.IsDoubleBounce())
-	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLines))
+	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLinesMarker))
 	l.Facts.Span = trace.SpanFromContext(ctx)
 	l.Edit(accepted.Header)
 	err := l.Convert(peer.SevenBit, a.egressSettings.Conversion())
@@ -186,7 +185,7 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 func (a *Attempt) Open() (io.ReadCloser, error) { return a.form.Open() }
 
 // Facts implements transport.Source. It returns the policy variables for the attempt's i-th recipient.
-func (a *Attempt) Facts(i int) *policy.Facts {
+func (a *Attempt) Facts(i int) *policy.Input {
 	f := recipient.PolicyVariables(a.Message, a.recipients[i])
 	f.Data = a.Handling.Data
 	return a.pool.rules.Load().Router.VariablesFor(a.Router, f)
@@ -232,8 +231,8 @@ func (unhealthyStoreError) Error() string {
 	return "the delivery was stopped because this node's storage is unhealthy or its leader lease has expired"
 }
 
-// Unwrap returns office.ErrLeadershipLost, because the attempt ends in the same way.
-func (unhealthyStoreError) Unwrap() error { return office.ErrLeadershipLost }
+// Unwrap returns leader.ErrLeadershipLost, because the attempt ends in the same way.
+func (unhealthyStoreError) Unwrap() error { return leader.ErrLeadershipLost }
 
 // fencingCheck runs right before the final dot. It returns an error unless the claim is committed, this node
 // may still deliver, and the recipients are still to be sent.
@@ -251,7 +250,7 @@ func (a *Attempt) fencingCheck() error {
 		return unhealthyStoreError{}
 	}
 	if !a.leader.IsDeliverable(a.Message, a.recipients) {
-		return office.ErrStale
+		return leader.ErrStale
 	}
 	return a.leader.MaySend(a.claim)
 }

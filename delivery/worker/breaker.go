@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
 	"quorumta/queue/event"
 )
 
@@ -100,7 +100,7 @@ func declinesHelp(a *Attempt, t *breaker.Transaction) bool {
 
 // deferIfWithheld defers a job without an attempt, and reports whether it did. That happens if its sender has met a
 // limit of the next hop, or if a helper is in the same outage as the leader.
-func (w *worker) deferIfWithheld(ctx context.Context, a *Attempt, j *window.Job) bool {
+func (w *worker) deferIfWithheld(ctx context.Context, a *Attempt, j *activequeue.Job) bool {
 	s := a.site
 	if !s.UsesBreaker() || !s.Breaker().Active() {
 		return false

@@ -5,17 +5,17 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/sorting"
-	"quorumta/delivery/window"
-	"quorumta/internal/security/tlspolicy"
-	"quorumta/internal/system/rpc"
-	"quorumta/queue/office"
+	"quorumta/internal/rpc"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
+	"quorumta/security/tlspolicy"
 )
 
 // delegatorsPerCause is the number of jobs that helpers work on at once for one cause. The helper's own limits decide
@@ -27,9 +27,9 @@ type DelegationOptions struct {
 	Send   rpc.Transport
 	Causes *delegation.Table
 	// Route routes recipients on this node.
-	Route func(ctx context.Context, q *office.Leader, m *state.Message, recipients []uint32) sorting.Result
+	Route func(ctx context.Context, q *leader.Leader, m *state.Message, recipients []uint32) recipient.RoutingResult
 	// Expand commits the alias expansions of a helper.
-	Expand func(q *office.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool)
+	Expand func(q *leader.Leader, m *state.Message, list []recipient.Routed) (again bool)
 	// Started is called when a helper begins to deliver for a cause, with the local destinations of the first
 	// message. Other mail may have been deferred for that cause.
 	Started func(f delegation.Failure, targets []route.Target)
@@ -39,7 +39,7 @@ type DelegationOptions struct {
 
 // Delegate queues a copy of j for the helpers. If the ticket has verdicts, the copy has only their recipients. The
 // jobs of a cause share a queue, so they are limited and take turns like those of a destination.
-func (p *Pool) Delegate(j window.Job, t *Ticket) {
+func (p *Pool) Delegate(j activequeue.Job, t *Ticket) {
 	if t.verdicts != nil {
 		j.Recipients = recipientsOf(t.verdicts)
 	}
@@ -64,9 +64,9 @@ func recipientsOf(verdicts []outcome.Verdict) []uint32 {
 // delegatedJob is the leader's state while it asks the helpers, one after the other, to deliver a job.
 type delegatedJob struct {
 	*Pool
-	job    *window.Job
+	job    *activequeue.Job
 	ticket *Ticket
-	leader *office.Leader
+	leader *leader.Leader
 	m      *state.Message
 	// task is what each helper is given, apart from the recipients. targets holds this node's own route, if any.
 	task    delegation.Task
@@ -94,7 +94,7 @@ type nodeFailure struct {
 
 // awaitDelegated runs a job that has a ticket, and waits for it unless the pool aborts its work. The job commits
 // outcomes, which without a quorum lasts until Options.Records is canceled, and that happens after Drain.
-func (p *Pool) awaitDelegated(j *window.Job) {
+func (p *Pool) awaitDelegated(j *activequeue.Job) {
 	done := make(chan struct{})
 	p.o.Recorders.Go(func() {
 		defer close(done)
@@ -107,7 +107,7 @@ func (p *Pool) awaitDelegated(j *window.Job) {
 }
 
 // runDelegated carries out a job that has a ticket.
-func (p *Pool) runDelegated(j *window.Job) {
+func (p *Pool) runDelegated(j *activequeue.Job) {
 	defer p.recoverJob(j, func() {})
 	a := p.readDelegatedJob(j)
 	if a == nil || !p.awaitMayDeliver(a.leader) {
@@ -129,7 +129,7 @@ func (p *Pool) runDelegated(j *window.Job) {
 }
 
 // readDelegatedJob is readJob for a job that has a ticket.
-func (p *Pool) readDelegatedJob(j *window.Job) *Attempt {
+func (p *Pool) readDelegatedJob(j *activequeue.Job) *Attempt {
 	q := p.o.Dispatcher.Office(j.Office)
 	if q == nil {
 		return nil
@@ -181,7 +181,7 @@ func (d *delegatedJob) describeRoute() bool {
 	d.targets = g.Targets()
 	d.task.Router = g.Router
 	d.task.NextHops = g.NextHops
-	d.task.TLS = tlspolicy.Floor{}
+	d.task.TLS = tlspolicy.MinLevels{}
 	for _, t := range d.targets {
 		for _, h := range t.Hosts {
 			d.task.TLS.Add(d.workCtx, h.Policy(t.Policy), h.Name, h.Port)
@@ -226,7 +226,7 @@ func (d *delegatedJob) tryHelper(helper string) bool {
 // untriedBy returns the open recipients for which a node has no result, and for which one is still needed.
 func (d *delegatedJob) untriedBy(node string) []uint32 {
 	return slices.DeleteFunc(slices.Clone(d.open), func(n uint32) bool {
-		return hasSecondOpinion(d.results(n)) || slices.ContainsFunc(d.failures[n], func(f nodeFailure) bool { return f.node == node })
+		return isConfirmedByTwoNodes(d.results(n)) || slices.ContainsFunc(d.failures[n], func(f nodeFailure) bool { return f.node == node })
 	})
 }
 
@@ -290,7 +290,7 @@ func (d *delegatedJob) recordFailures() {
 		if v.What == outcome.Deferred && !rejectsContent(&v) && (lost || d.undecided || unwatched) {
 			v.Soon = true // nothing on this node would notice the recovery
 		}
-		if hasSecondOpinion(d.results(n)) || (len(failures) > 1 && !d.unreachable && !d.undecided) {
+		if isConfirmedByTwoNodes(d.results(n)) || (len(failures) > 1 && !d.unreachable && !d.undecided) {
 			d.ticket.breaker.RecordTriedEverywhere(breaker.Key{ID: d.job.ID, N: n})
 		}
 		chosen[failures[i].record] = append(chosen[failures[i].record], v)

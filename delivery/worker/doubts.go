@@ -3,8 +3,8 @@ package worker
 import (
 	"slices"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/queue/event"
@@ -18,8 +18,8 @@ import (
 // inDoubtVariant is the Failure.Variant of such a retry.
 const inDoubtVariant = "(in doubt)"
 
-// isBrokenOff reports whether an error of this kind is a timeout or a lost connection.
-func isBrokenOff(kind event.ErrorKind) bool {
+// isTimeoutOrDisconnect reports whether an error of this kind is a timeout or a lost connection.
+func isTimeoutOrDisconnect(kind event.ErrorKind) bool {
 	return kind == event.ErrorTimeout || kind == event.ErrorLost
 }
 
@@ -32,7 +32,7 @@ func (p *Pool) countDoubts(m *state.Message, n uint32) (counts map[string]int, l
 	counts = map[string]int{}
 	for _, record := range p.retryRecords(m) {
 		switch e := record.Event.(type) {
-		case *event.Doubted:
+		case *event.InDoubt:
 			if slices.Contains(e.Recipients, n) {
 				counts[e.By.Node]++
 				last = e.By.Node
@@ -51,7 +51,7 @@ func (p *Pool) retryRecords(m *state.Message) []state.Record {
 	id := m.Accepted.ID
 	return p.mailings.retries(m, func() []state.Record {
 		return slices.DeleteFunc(p.o.Queue.LocalHistory(id), func(r state.Record) bool {
-			return r.Event.Kind() != event.KindDoubted && r.Event.Kind() != event.KindDeferred
+			return r.Event.Kind() != event.KindInDoubt && r.Event.Kind() != event.KindDeferred
 		})
 	})
 }
@@ -60,7 +60,7 @@ func (p *Pool) retryRecords(m *state.Message) []state.Record {
 // helper's turn to retry it at s. Otherwise it returns nil.
 func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticket {
 	r := &m.Recipients[n]
-	if p.o.Delegation.Send == nil || r.Doubts == 0 || !isBrokenOff(r.Error) || p.isBlockedAt(s) {
+	if p.o.Delegation.Send == nil || r.Doubts == 0 || !isTimeoutOrDisconnect(r.Error) || p.isBlockedAt(s) {
 		return nil
 	}
 	counts, last := p.countDoubts(m, n)
@@ -84,5 +84,5 @@ func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticke
 // isFirstDoubt reports whether v is the recipient's first attempt that was broken off after the final dot. Only its
 // retry is made early, because each further one may be another duplicate.
 func (a *Attempt) isFirstDoubt(v *outcome.Verdict) bool {
-	return v.What == outcome.Doubted && isBrokenOff(v.Kind) && a.Message.Recipients[v.Recipient].Doubts == 0
+	return v.What == outcome.InDoubt && isTimeoutOrDisconnect(v.Kind) && a.Message.Recipients[v.Recipient].Doubts == 0
 }

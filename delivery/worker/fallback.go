@@ -2,8 +2,8 @@ package worker
 
 import (
 	"quorumta/delivery/outcome"
-	"quorumta/internal/system/panics"
-	"quorumta/queue/office"
+	"quorumta/internal/goroutine"
+	"quorumta/queue/leader"
 )
 
 // isFallback reports whether the attempt is for a message in this node's fallback queue.
@@ -14,7 +14,7 @@ func (a *Attempt) isFallback() bool { return a.session != nil && a.session.Fallb
 func (a *Attempt) claimFallback() error {
 	suspensions := a.pool.o.Suspensions
 	if suspensions.IsSuspended(a.site) || len(suspensions.Unsuspended(a.Message, a.recipients)) < len(a.recipients) {
-		return office.ErrStale
+		return leader.ErrStale
 	}
 	return a.session.Fallback.Claim(a.recipients)
 }
@@ -23,7 +23,7 @@ func (a *Attempt) claimFallback() error {
 func (a *Attempt) recordFallback(verdicts []outcome.Verdict) {
 	p := a.pool
 	id := a.Message.Accepted.ID
-	defer func() { _ = panics.Report(p.o.Log, "recording the outcome of "+string(id), recover()) }()
+	defer func() { _ = goroutine.ReportPanic(p.o.Log, "recording the outcome of "+string(id), recover()) }()
 	rules := p.rules.Load()
 	a.Took = p.o.Now().Sub(a.startedAt)
 	a.recordFailures(verdicts, rules.Retry)

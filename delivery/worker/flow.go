@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/breaker"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
-	"quorumta/internal/mailflow"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/telemetry/mailflow"
 )
 
 // An attempt counts as failing after maxSilence, plus the time that its content takes at slowBytesPerSecond.

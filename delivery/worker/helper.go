@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
-	"quorumta/delivery/window"
-	"quorumta/internal/system/panics"
-	"quorumta/queue/office"
+	"quorumta/internal/goroutine"
+	"quorumta/queue/leader"
 )
 
 // This file holds the steps in which a helper's attempt differs from a leader's own: it asks the leader to claim, to
@@ -24,18 +24,18 @@ const (
 )
 
 // newHelperAttempt returns an attempt for a job of another node's shard, or nil if its session has ended.
-func (p *Pool) newHelperAttempt(j *window.Job) *Attempt {
+func (p *Pool) newHelperAttempt(j *activequeue.Job) *Attempt {
 	s := j.Session.(*delegation.Session)
 	if s.Context().Err() != nil {
 		return nil
 	}
-	a := p.NewAttempt(s.Replica.(*office.Leader), s.Message, j.Recipients)
+	a := p.NewAttempt(s.Replica.(*leader.Leader), s.Message, j.Recipients)
 	a.session = s
 	return a
 }
 
 // isCurrent reports whether the leadership or the session that created a job still lasts.
-func (p *Pool) isCurrent(j *window.Job) bool {
+func (p *Pool) isCurrent(j *activequeue.Job) bool {
 	if j.Session != nil {
 		return j.Session.Context().Err() == nil
 	}
@@ -47,7 +47,7 @@ func (a *Attempt) requestClaim() error {
 	a.sessionAttempt = a.session.NextAttempt()
 	step := delegation.Step{Action: delegation.Claim, Attempt: a.sessionAttempt, Recipients: a.recipients, Report: delegation.Report{By: a.By}}
 	if !a.session.Request(step).OK {
-		return office.ErrStale
+		return leader.ErrStale
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (a *Attempt) requestPermit() error {
 			return nil
 		}
 	}
-	return office.ErrStale
+	return leader.ErrStale
 }
 
 // reportToLeader passes the verdicts to the leader, and waits until it has recorded them or the session has ended.
@@ -100,7 +100,7 @@ func (a *Attempt) reportToLeader(verdicts []outcome.Verdict) {
 // recipients a duplicate. Other outcomes could overtake a later attempt, and are dropped (PROTOCOL 16).
 func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
 	defer func() {
-		_ = panics.Report(a.pool.o.Log, "recording the delivery of "+string(a.Message.Accepted.ID), recover())
+		_ = goroutine.ReportPanic(a.pool.o.Log, "recording the delivery of "+string(a.Message.Accepted.ID), recover())
 	}()
 	delivered := slices.DeleteFunc(slices.Clone(verdicts), func(v outcome.Verdict) bool { return v.What != outcome.Delivered })
 	if len(delivered) == 0 {
@@ -116,14 +116,14 @@ func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
 
 // AwaitSession waits until the jobs of a session are done. They do not wait for a destination that is down on this
 // node too, because the leader can ask another one.
-func (p *Pool) AwaitSession(key window.Key, s *delegation.Session) {
+func (p *Pool) AwaitSession(key activequeue.Key, s *delegation.Session) {
 	for {
 		jobs, _ := p.o.Window.Locate(key)
-		jobs = slices.DeleteFunc(jobs, func(j *window.Job) bool { return j.Session != s })
+		jobs = slices.DeleteFunc(jobs, func(j *activequeue.Job) bool { return j.Session != s })
 		ended := s.Context().Err() != nil
 		for _, j := range jobs {
 			if ended || p.isHopeless(j) {
-				for _, waiting := range p.o.Window.TakeWaiting(j.Lane, func(other *window.Job) bool { return other == j }) {
+				for _, waiting := range p.o.Window.TakeWaiting(j.Lane, func(other *activequeue.Job) bool { return other == j }) {
 					p.Postpone(waiting)
 				}
 			}
@@ -136,7 +136,7 @@ func (p *Pool) AwaitSession(key window.Key, s *delegation.Session) {
 }
 
 // isHopeless reports whether a job would have to wait for the backoff of a destination that this node cannot use.
-func (p *Pool) isHopeless(j *window.Job) bool {
+func (p *Pool) isHopeless(j *activequeue.Job) bool {
 	_, _, backingOff := j.Lane.Site.Backoff()
 	return backingOff && p.isUnusable(j.Lane.Site) && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
 }

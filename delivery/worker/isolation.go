@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/delivery/window"
-	"quorumta/queue/office"
+	"quorumta/delivery/activequeue"
+	"quorumta/queue/leader"
 )
 
 const (
@@ -23,20 +23,20 @@ const (
 // them. It does not delay other mail, and is safe for concurrent use.
 type isolation struct {
 	mu      sync.Mutex
-	running map[*window.Job]time.Time // when each was admitted
-	waiting map[window.Key]*window.Job
+	running map[*activequeue.Job]time.Time // when each was admitted
+	waiting map[activequeue.Key]*activequeue.Job
 }
 
 // enter reports whether j may run now. If so, the caller must call leave.
-func (s *isolation) enter(j *window.Job, now time.Time) bool {
+func (s *isolation) enter(j *activequeue.Job, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running == nil {
-		s.running = map[*window.Job]time.Time{}
-		s.waiting = map[window.Key]*window.Job{}
+		s.running = map[*activequeue.Job]time.Time{}
+		s.waiting = map[activequeue.Key]*activequeue.Job{}
 	}
 	for other, since := range s.running {
-		strict := max(j.Suspicion, other.Suspicion) == office.LastChance
+		strict := max(j.Suspicion, other.Suspicion) == leader.LastChance
 		if other.ID == j.ID || (!strict && now.Sub(since) >= maxIsolation) {
 			continue
 		}
@@ -51,7 +51,7 @@ func (s *isolation) enter(j *window.Job, now time.Time) bool {
 }
 
 // leave ends the turn of j and returns some of the jobs that enter has refused.
-func (s *isolation) leave(j *window.Job) (next []*window.Job) {
+func (s *isolation) leave(j *activequeue.Job) (next []*activequeue.Job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.running, j)
@@ -67,7 +67,7 @@ func (s *isolation) leave(j *window.Job) (next []*window.Job) {
 
 // runIsolated calls runTask, unless the task is a suspect that must wait for another one.
 func (w *worker) runIsolated(t task) (connected bool) {
-	if t.job.Suspicion == office.NotSuspect {
+	if t.job.Suspicion == leader.NotSuspect {
 		return w.runTask(t)
 	}
 	if !w.suspects.enter(t.job, w.o.Now()) {

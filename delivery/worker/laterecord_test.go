@@ -7,16 +7,15 @@ import (
 	"weak"
 
 	"quorumta/delivery/outcome"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 func TestLateRecorderReleasesItsMessage(t *testing.T) {
 	p := &Pool{o: Options{Now: time.Now}}
-	m := &state.Message{Recipients: make([]roster.Recipient, 1000)}
+	m := &state.Message{Recipients: make([]state.Recipient, 1000)}
 	recipients := weak.Make(&m.Recipients[0])
-	a := p.NewAttempt(new(office.Leader), m, []uint32{0})
+	a := p.NewAttempt(new(leader.Leader), m, []uint32{0})
 	record := a.newLateRecorder([]outcome.Verdict{{What: outcome.Deferred}})
 	runtime.GC()
 	if recipients.Value() != nil {

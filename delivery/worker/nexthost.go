@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/queue/event"
@@ -86,9 +86,9 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 		return false
 	}
 	// A limit that applies to one address family must not pause the destination while the other one works.
-	w.observeReplies(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Action.SparesOtherHosts() && isWide(v.Class) }))
+	w.observeReplies(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Action.SparesOtherHosts() && affectsSite(v.Class) }))
 	closed := x.err != nil && !x.try.Class.Scope.Narrow()
-	if x.try.Fault != failover.Dropped && (closed || isWide(x.try.Sparing)) {
+	if x.try.Fault != failover.Dropped && (closed || affectsSite(x.try.Sparing)) {
 		w.destQueue.Site.Avoid(from)
 	}
 	if len(done) > 0 {

@@ -3,11 +3,11 @@ package worker
 import (
 	"strings"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 )
 

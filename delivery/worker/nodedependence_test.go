@@ -3,10 +3,10 @@ package worker
 import (
 	"testing"
 
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 )
 

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
-	"quorumta/delivery/window"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -31,15 +31,15 @@ func hopOf(s *site.Site) delegation.Hop {
 	return delegation.Public
 }
 
-// operatorOf returns the name under which blocks by a public destination are recorded.
-func operatorOf(s *site.Site) string { return cmp.Or(s.Provider(), s.BaseKey()) }
+// blockKeyOf returns the name under which blocks by a public destination are recorded.
+func blockKeyOf(s *site.Site) string { return cmp.Or(s.Provider(), s.BaseKey()) }
 
 // causes returns the causes in the record with the given key.
 func (p *Pool) causes(key string) *delegation.Causes { return p.o.Delegation.Causes.At(key) }
 
 // isBlockedAt reports whether s is a public destination that has recently blocked or throttled this node.
 func (p *Pool) isBlockedAt(s *site.Site) bool {
-	return hopOf(s) == delegation.Public && p.causes(operatorOf(s)).Blocked()
+	return hopOf(s) == delegation.Public && p.causes(blockKeyOf(s)).Blocked()
 }
 
 // dependsOnNode reports whether another node might do better than a verdict at the destination s.
@@ -95,7 +95,7 @@ func (w *worker) recordBlocks(verdicts []outcome.Verdict) {
 		return
 	}
 	if s := w.destQueue.Site; hopOf(s) == delegation.Public {
-		w.causes(operatorOf(s)).RecordBlock()
+		w.causes(blockKeyOf(s)).RecordBlock()
 	}
 }
 
@@ -309,7 +309,7 @@ func (a *Attempt) shortenBackoff(verdicts []outcome.Verdict, again time.Time) {
 
 // KnownFailure returns a ticket if mail for s should go to a helper without a local attempt, and otherwise nil.
 // Mail that has been deferred before gets its own attempt, unless the destination is down.
-func (p *Pool) KnownFailure(j *window.Job, s *site.Site, sender, recipient mail.Address, deferred bool) *Ticket {
+func (p *Pool) KnownFailure(j *activequeue.Job, s *site.Site, sender, recipient mail.Address, deferred bool) *Ticket {
 	if p.o.Delegation.Causes.Empty() {
 		return nil
 	}
@@ -334,7 +334,7 @@ func (p *Pool) HasHelper(shard uint16) bool {
 }
 
 // ticketIfDown returns a ticket if all of a job's destinations are down, and a helper is known to deliver instead.
-func (p *Pool) ticketIfDown(j *window.Job, s *site.Site) *Ticket {
+func (p *Pool) ticketIfDown(j *activequeue.Job, s *site.Site) *Ticket {
 	sites := []*site.Site{s}
 	if j.WaysOut != nil {
 		sites = j.WaysOut.Sites
@@ -363,7 +363,7 @@ func (p *Pool) DelegateBacklog() {
 		if !active || (!stalls && !p.isUnusable(dq.Site)) {
 			continue
 		}
-		stuck := func(j *window.Job) bool {
+		stuck := func(j *activequeue.Job) bool {
 			return j.Session == nil && helped[j.Office.Shard] && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
 		}
 		ticket := &Ticket{Failure: f}

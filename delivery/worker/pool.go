@@ -11,35 +11,34 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
-	"quorumta/delivery/crew"
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/failures"
-	"quorumta/delivery/meters"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/sorting"
 	"quorumta/delivery/suspension"
-	"quorumta/delivery/window"
-	"quorumta/internal/mailflow"
-	"quorumta/internal/policy/providers"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
+	"quorumta/telemetry/mailflow"
 )
 
 // Dispatcher is the source of the jobs that workers run. Workers call it concurrently.
 type Dispatcher interface {
 	// Office returns the shard's active leader, or nil if that leadership has ended.
-	Office(leadership window.Leadership) *office.Leader
+	Office(leadership activequeue.Leadership) *leader.Leader
 	// MayDeliver reports whether the leader's store is healthy and its lease is valid. It is called before
 	// each attempt and right before each final dot.
-	MayDeliver(q *office.Leader) bool
+	MayDeliver(q *leader.Leader) bool
 	// Reroute routes the recipients again. It returns false unless all of them still go to s; the job then
 	// ends and they are routed from scratch.
-	Reroute(ctx context.Context, q *office.Leader, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool)
+	Reroute(ctx context.Context, q *leader.Leader, m *state.Message, recipients []uint32, s *site.Site) (recipient.Group, bool)
 	// PutOff reports that a recipient was deferred, and at which host. tried is set if the deferral resulted
 	// from an attempt.
 	PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
@@ -52,14 +51,14 @@ type Options struct {
 	Process event.Process
 	Queue   *queue.Queue
 	// Window is the active queue that supplies the jobs.
-	Window      *window.Window
+	Window      *activequeue.Window
 	Suspensions *suspension.Watcher
 	Failures    *failures.Table
-	Meters      *meters.Meters
+	Meters      *Meters
 	Flow        *mailflow.Record
 	// Recorders commits outcomes in the background. Records is canceled when uncommitted outcomes must be
 	// abandoned.
-	Recorders *crew.Pool
+	Recorders *goroutine.Pool
 	Records   context.Context
 	// Idle is how long an open connection waits for the next message. Messages is the maximum number of
 	// messages per connection.
@@ -122,7 +121,7 @@ func (p *Pool) Share(m *state.Message) { p.mailings.store(m) }
 
 // Read returns a message for work on some of its recipients, using that cache. It must not be modified. On a helper,
 // the Phase, Attempt and Due of the recipients may be stale.
-func (p *Pool) Read(q *office.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+func (p *Pool) Read(q *leader.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
 	if q.IsFollower() {
 		return p.mailings.readDelegated(q, id, recipients)
 	}
@@ -130,7 +129,7 @@ func (p *Pool) Read(q *office.Leader, id mail.MessageID, recipients []uint32) (*
 }
 
 // Start starts a worker for the destination queue, using a slot that the window has already granted.
-func (p *Pool) Start(dq *window.DestinationQueue) {
+func (p *Pool) Start(dq *activequeue.DestinationQueue) {
 	p.workers.Go(func() {
 		w := worker{Pool: p, destQueue: dq, prefetch: p.prefetches.join(dq), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		w.run()
@@ -169,15 +168,15 @@ func (p *Pool) pause(wait time.Duration) bool {
 	}
 }
 
-// LateLease is how long a leader may be unable to deliver before its waiting jobs are dropped. It tolerates a
+// MaxLeaseWait is how long a leader may be unable to deliver before its waiting jobs are dropped. It tolerates a
 // lease renewal that is briefly late.
-const LateLease = time.Second
+const MaxLeaseWait = time.Second
 
-// awaitMayDeliver waits up to LateLease for the leader to be allowed to deliver, and reports whether it is.
-func (p *Pool) awaitMayDeliver(q *office.Leader) bool {
-	const pollInterval = LateLease / 4
+// awaitMayDeliver waits up to MaxLeaseWait for the leader to be allowed to deliver, and reports whether it is.
+func (p *Pool) awaitMayDeliver(q *leader.Leader) bool {
+	const pollInterval = MaxLeaseWait / 4
 	for waited := time.Duration(0); !p.o.Dispatcher.MayDeliver(q); waited += pollInterval {
-		if waited >= LateLease || !p.pause(pollInterval) {
+		if waited >= MaxLeaseWait || !p.pause(pollInterval) {
 			return false
 		}
 	}
@@ -185,7 +184,7 @@ func (p *Pool) awaitMayDeliver(q *office.Leader) bool {
 }
 
 // toLocalTime converts a time on the shard's clock to the local clock. The zero time is unchanged.
-func (p *Pool) toLocalTime(q *office.Leader, t time.Time) time.Time {
+func (p *Pool) toLocalTime(q *leader.Leader, t time.Time) time.Time {
 	if t.IsZero() {
 		return t
 	}

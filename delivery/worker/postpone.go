@@ -3,13 +3,13 @@ package worker
 import (
 	"time"
 
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
-	"quorumta/delivery/window"
 )
 
 // Postpone defers the recipients of a job that has waited too long for a failing destination.
-func (p *Pool) Postpone(j *window.Job) {
+func (p *Pool) Postpone(j *activequeue.Job) {
 	a := p.readJob(j, nil)
 	if a == nil {
 		p.o.Window.Done(j, time.Time{})

@@ -6,10 +6,10 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // These limits bound the deliveries that a crash leaves in doubt (PROTOCOL 32).
@@ -24,7 +24,7 @@ const (
 
 // task is a job handed to a worker. A task that was claimed ahead already has its attempt and span.
 type task struct {
-	job     *window.Job
+	job     *activequeue.Job
 	attempt *Attempt
 	span    trace.Span
 }
@@ -45,17 +45,17 @@ type prefetchQueue struct {
 // prefetchQueues holds the prefetch queue of each destination queue that has workers. It is safe for concurrent use.
 type prefetchQueues struct {
 	mu  sync.Mutex
-	all map[*window.DestinationQueue]*prefetchQueue
+	all map[*activequeue.DestinationQueue]*prefetchQueue
 }
 
 // join registers a worker for the destination queue and returns its prefetch queue.
-func (p *prefetchQueues) join(dq *window.DestinationQueue) *prefetchQueue {
+func (p *prefetchQueues) join(dq *activequeue.DestinationQueue) *prefetchQueue {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x := p.all[dq]
 	if x == nil {
 		if p.all == nil {
-			p.all = map[*window.DestinationQueue]*prefetchQueue{}
+			p.all = map[*activequeue.DestinationQueue]*prefetchQueue{}
 		}
 		x = &prefetchQueue{}
 		p.all[dq] = x
@@ -67,7 +67,7 @@ func (p *prefetchQueues) join(dq *window.DestinationQueue) *prefetchQueue {
 }
 
 // leave unregisters a worker. If it was the last one, leave returns the remaining tasks.
-func (p *prefetchQueues) leave(dq *window.DestinationQueue) []task {
+func (p *prefetchQueues) leave(dq *activequeue.DestinationQueue) []task {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x := p.all[dq]
@@ -167,9 +167,9 @@ func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
 
 // prefetchClaims prepares an attempt for j and adds it to the prefetch queue. It claims only single-recipient
 // jobs, because the server may accept fewer recipients per transaction than the job has.
-func (p *Pool) prefetchClaims(x *prefetchQueue, j *window.Job) {
+func (p *Pool) prefetchClaims(x *prefetchQueue, j *activequeue.Job) {
 	t := task{job: j}
-	if j.Suspicion == office.NotSuspect { // a suspect must not be claimed before its turn
+	if j.Suspicion == leader.NotSuspect { // a suspect must not be claimed before its turn
 		t = p.prepareTask(j)
 	}
 	if t.attempt != nil && len(t.attempt.recipients) == 1 {
@@ -194,7 +194,7 @@ func (w *worker) stillDeliverable(t task) bool {
 	if w.isSuspended(a) || (a.proposed && !a.leader.IsDeliverable(a.Message, a.recipients)) { // unclaimed recipients are checked when they are claimed
 		return false
 	}
-	return w.o.Now().Sub(a.startedAt) <= freshFor || w.reroute(trace.ContextWithSpan(w.workCtx, t.span), a, s)
+	return w.o.Now().Sub(a.startedAt) <= planTTL || w.reroute(trace.ContextWithSpan(w.workCtx, t.span), a, s)
 }
 
 // isSuspended reports whether the destination or any recipient of the attempt is suspended.
@@ -215,7 +215,7 @@ func (p *Pool) requeue(t task) {
 		return
 	}
 	p.o.Recorders.Go(func() {
-		again := a.Record(sameVerdict(a.recipients, outcome.Returned, site.Failure{}))
+		again := a.Record(uniformVerdicts(a.recipients, outcome.Returned, site.Failure{}))
 		p.o.Window.Done(t.job, p.toLocalTime(a.leader, again))
 	})
 }
@@ -233,7 +233,7 @@ func (w *worker) fencingCheck(a *Attempt) error {
 	}
 	w.prefetch.adjustDepth(highLatency, waited)
 	if w.isSuspended(a) {
-		return office.ErrStale
+		return leader.ErrStale
 	}
 	return a.fencingCheck()
 }

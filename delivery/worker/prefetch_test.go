@@ -14,18 +14,16 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"quorumta/cluster"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/site"
-	"quorumta/delivery/sorting"
 	"quorumta/delivery/suspension"
-	"quorumta/delivery/window"
 	"quorumta/mail"
 	"quorumta/queue"
-	"quorumta/queue/edit"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // This is the limit of PROTOCOL 32 at low commit latency.
@@ -36,19 +34,19 @@ func TestConnectionHasAtMostTwoUnrecordedClaims(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := queue.New(node, queue.Options{Log: slog.New(slog.DiscardHandler), SpoolDir: t.TempDir()})
-		leaders := make(chan *office.Leader, 1)
+		leaders := make(chan *leader.Leader, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = node.Run(ctx) })
 		running.Go(func() { _ = q.Run(ctx) })
-		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *office.Leader) { leaders <- o }) })
+		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *leader.Leader) { leaders <- o }) })
 		o := <-leaders
 		w := worker{Pool: New(Options{Records: ctx, Now: time.Now}), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		begin := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			id := mail.NewMessageID(time.Now(), 1, [5]byte{})
-			m := &state.Message{Accepted: event.Accepted{ID: id}, Recipients: make([]roster.Recipient, 1)}
+			m := &state.Message{Accepted: event.Accepted{ID: id}, Recipients: make([]state.Recipient, 1)}
 			return w.claim(ctx, w.NewAttempt(o, m, []uint32{0}))
 		}
 		for n, free := range []bool{true, true, false} {
@@ -70,7 +68,7 @@ func TestConnectionHasAtMostTwoUnrecordedClaims(t *testing.T) {
 
 func TestPrefetchDepthAdaptsAndIsLimited(t *testing.T) {
 	var all prefetchQueues
-	lane := &window.DestinationQueue{}
+	lane := &activequeue.DestinationQueue{}
 	x := all.join(lane)
 	if all.join(lane) != x {
 		t.Fatal("two workers of one lane got different prefetch queues")
@@ -91,7 +89,7 @@ func TestPrefetchDepthAdaptsAndIsLimited(t *testing.T) {
 	if n != 2*maxPrefetch {
 		t.Errorf("reserved %d slots for two connections, want 2*maxAhead", n)
 	}
-	job := &window.Job{}
+	job := &activequeue.Job{}
 	x.add(task{job: job})
 	for range n - 1 {
 		x.add(task{})
@@ -123,13 +121,13 @@ func TestPrefetchDepthAdaptsAndIsLimited(t *testing.T) {
 // elsewhere is a Dispatcher whose routes have changed.
 type elsewhere struct{ Dispatcher }
 
-func (elsewhere) Reroute(context.Context, *office.Leader, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
-	return sorting.Group{}, false
+func (elsewhere) Reroute(context.Context, *leader.Leader, *state.Message, []uint32, *site.Site) (recipient.Group, bool) {
+	return recipient.Group{}, false
 }
 
 func TestPrefetchedTaskIsReroutedAfterLongWait(t *testing.T) {
 	now := time.Now()
-	w := worker{destQueue: &window.DestinationQueue{}, Pool: New(Options{
+	w := worker{destQueue: &activequeue.DestinationQueue{}, Pool: New(Options{
 		Dispatcher: elsewhere{}, Suspensions: suspension.NewWatcher(suspension.Options{}), Now: func() time.Time { return now },
 	})}
 	work := task{attempt: &Attempt{startedAt: now}, span: trace.SpanFromContext(t.Context())}
@@ -145,9 +143,9 @@ func TestPrefetchedTaskIsReroutedAfterLongWait(t *testing.T) {
 // steady is a Dispatcher whose routes have not changed.
 type steady struct{ Dispatcher }
 
-func (steady) MayDeliver(*office.Leader) bool { return true }
-func (steady) Reroute(context.Context, *office.Leader, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
-	return sorting.Group{}, true
+func (steady) MayDeliver(*leader.Leader) bool { return true }
+func (steady) Reroute(context.Context, *leader.Leader, *state.Message, []uint32, *site.Site) (recipient.Group, bool) {
+	return recipient.Group{}, true
 }
 
 // They take effect up to the fencing check.
@@ -158,14 +156,14 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := queue.New(node, queue.Options{Log: slog.New(slog.DiscardHandler), SpoolDir: t.TempDir()})
-		leaders := make(chan *office.Leader, 1)
+		leaders := make(chan *leader.Leader, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = node.Run(ctx) })
 		running.Go(func() { _ = q.Run(ctx) })
-		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *office.Leader) { leaders <- o }) })
+		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *leader.Leader) { leaders <- o }) })
 		o := <-leaders
-		w := worker{destQueue: &window.DestinationQueue{}, prefetch: &prefetchQueue{}, Pool: New(Options{
+		w := worker{destQueue: &activequeue.DestinationQueue{}, prefetch: &prefetchQueue{}, Pool: New(Options{
 			Dispatcher: steady{}, Queue: q, Records: ctx, Now: time.Now, Suspensions: suspension.NewWatcher(suspension.Options{}),
 		})}
 		to := []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "b.example"}}, {Address: mail.Address{Local: "b", Domain: "c.example"}}}
@@ -175,7 +173,7 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 			"reroute": func(id mail.MessageID) error { return q.Reroute(ctx, id, []string{"d.example"}, "op", "") },
 			"remove":  func(id mail.MessageID) error { return q.Operate(ctx, queue.ActionRemove, id, "op", "") },
 			"edit": func(id mail.MessageID) error {
-				return q.Edit(ctx, id, edit.Request{Drop: []mail.Address{to[0].Address}}, "op", "")
+				return q.Edit(ctx, id, queue.RecipientEdit{Drop: []mail.Address{to[0].Address}}, "op", "")
 			},
 		} {
 			u, err := q.Begin(ctx, func(mail.MessageID) []byte { return nil })

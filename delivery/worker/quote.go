@@ -1,11 +1,11 @@
 package worker
 
 import (
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
-	"quorumta/internal/mailflow"
 	"quorumta/queue/event"
+	"quorumta/telemetry/mailflow"
 )
 
 // quoteReply returns a verdict's reply for alerts, which must contain no address and no subject.

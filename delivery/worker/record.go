@@ -5,16 +5,15 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/breaker"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
-	"quorumta/delivery/thaw"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
-	"quorumta/internal/system/panics"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -33,10 +32,10 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	log := a.pool.o.Log
 	id := a.Message.Accepted.ID
 	defer func() {
-		if err := panics.Report(log, "recording the outcome of "+string(id), recover()); err != nil {
+		if err := goroutine.ReportPanic(log, "recording the outcome of "+string(id), recover()); err != nil {
 			again = a.leader.Now().Add(outcome.InternalErrorDelay)
 			a.recordInDoubt(again)
-			a.hold(thaw.Holder, err.Error()) // the message may have been delivered
+			a.hold(outcome.Holder, err.Error()) // the message may have been delivered
 		}
 	}()
 	if err := a.awaitClaim(); err != nil {
@@ -65,7 +64,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 			return again
 		}
 		if events.Hold != "" {
-			a.hold(thaw.Freezer, events.Hold)
+			a.hold(outcome.Freezer, events.Hold)
 		}
 	}
 	for i := range verdicts {
@@ -85,7 +84,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 		// A damaged message must neither be sent nor bounced (PROTOCOL 13).
 		log.ErrorContext(a.pool.o.Records, "stored content is damaged: the message is held; check the disk of this node, "+
 			"then release the message", "id", id)
-		a.hold(thaw.Holder, "stored content is damaged")
+		a.hold(outcome.Holder, "stored content is damaged")
 	}
 	return again
 }
@@ -130,7 +129,7 @@ func (a *Attempt) recordInDoubt(due time.Time) {
 	if a.claim.Number == 0 {
 		return // nothing was claimed
 	}
-	inDoubt := &event.Doubted{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due}
+	inDoubt := &event.InDoubt{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due}
 	id := a.Message.Accepted.ID
 	if err := a.pool.o.Queue.Resolve(a.pool.o.Records, queue.Outcome{ID: id, Events: []event.Event{inDoubt}}); err != nil {
 		a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to record an in-doubt delivery; the shard leader will resolve the attempt", "id", id, "error", err)
@@ -144,15 +143,15 @@ func (p *Pool) releaseClaimAfterPanic(a *Attempt) {
 	}
 	kind := outcome.Returned
 	if a.claiming == nil {
-		kind = outcome.Doubted // the fencing check has run, so the dot may have been sent
+		kind = outcome.InDoubt // the fencing check has run, so the dot may have been sent
 	}
 	cause := site.Failure{Kind: event.ErrorInternal, Reply: mail.Reply{Text: "internal error"}}
-	p.o.Recorders.Go(func() { a.Record(sameVerdict(a.recipients, kind, cause)) })
+	p.o.Recorders.Go(func() { a.Record(uniformVerdicts(a.recipients, kind, cause)) })
 }
 
 // reportTried calls tried for each recipient that was delivered or rejected and had not been rejected before.
 // Host failures and replies about all of our mail are skipped, because they say nothing about the sender.
-func (a *Attempt) reportTried(tried func(context.Context, *policy.Facts, bool), known *providers.Table, verdicts []outcome.Verdict) {
+func (a *Attempt) reportTried(tried func(context.Context, *policy.Input, bool), known *providers.Table, verdicts []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]
 		failed := (v.What == outcome.Failed || v.What == outcome.Deferred) && isRejectionKind(v.Kind) && v.Class.FaultsSubmitter()
@@ -191,14 +190,14 @@ func isRejectionKind(kind event.ErrorKind) bool {
 	return class == retry.Message || class == retry.Address
 }
 
-// ReportWait is the longest time a DSN waits to be merged with others about the same message.
-const ReportWait = 10 * time.Second
+// DSNMergePeriod is the longest time a DSN waits to be merged with others about the same message.
+const DSNMergePeriod = 10 * time.Second
 
-// Resolve commits f. DSNs about the same message that are generated in the same ReportWait period get the same
+// Resolve commits f. DSNs about the same message that are generated in the same DSNMergePeriod period get the same
 // due time, so that they can be merged.
 func (a *Attempt) Resolve(f outcome.EventGroup) error {
 	if _, expands := f.Events[0].(*event.Expanded); f.Report != nil && (expands || len(a.Message.Recipients) > 1) {
-		f.Report.Due = a.Message.At.Add(max(0, a.leader.Now().Sub(a.Message.At)).Truncate(ReportWait))
+		f.Report.Due = a.Message.At.Add(max(0, a.leader.Now().Sub(a.Message.At)).Truncate(DSNMergePeriod))
 	}
 	ctx, end := a.startResolveSpan(a.pool.o.Records, f.Report)
 	err := a.pool.o.Queue.Resolve(ctx, queue.Outcome{ID: a.Message.Accepted.ID, Events: f.Events, Report: f.Report})

@@ -5,11 +5,10 @@ import (
 	"testing"
 
 	"quorumta/delivery/outcome"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/providers"
+	"quorumta/policy"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 func TestThrottlingDoesNotCountForSenderFailureRate(t *testing.T) {
@@ -28,7 +27,7 @@ func TestThrottlingDoesNotCountForSenderFailureRate(t *testing.T) {
 		{throttled, "250 ok", "delivered"},
 		{"452 4.2.2 Mailbox full", "250 ok", ""},
 	} {
-		var before roster.Recipient
+		var before state.Recipient
 		if reply, ok := providers.ParseReply(c.before); ok {
 			before.Error, before.Reply = event.ErrorRecipient, reply
 		}
@@ -37,9 +36,9 @@ func TestThrottlingDoesNotCountForSenderFailureRate(t *testing.T) {
 			v.What, v.Kind = outcome.Deferred, event.ErrorRecipient
 			v.Class = known.Classify(providers.Source{Relay: true, Stage: providers.AtRcpt}, v.Reply)
 		}
-		a := &Attempt{pool: &Pool{}, Attempt: outcome.Attempt{Message: &state.Message{Recipients: []roster.Recipient{before}}}}
+		a := &Attempt{pool: &Pool{}, Attempt: outcome.Attempt{Message: &state.Message{Recipients: []state.Recipient{before}}}}
 		got := ""
-		a.reportTried(func(_ context.Context, _ *policy.Facts, failed bool) {
+		a.reportTried(func(_ context.Context, _ *policy.Input, failed bool) {
 			got += map[bool]string{true: "failed", false: "delivered"}[failed]
 		}, known, []outcome.Verdict{v})
 		if got != c.want {

@@ -6,12 +6,11 @@ import (
 
 	"quorumta/delivery/outcome"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 func TestStalledAttemptsPause(t *testing.T) {
 	var s stalls
-	a := &outcome.Attempt{Message: &state.Message{Recipients: make([]roster.Recipient, 2)}}
+	a := &outcome.Attempt{Message: &state.Message{Recipients: make([]state.Recipient, 2)}}
 	returned := []outcome.Verdict{{What: outcome.Returned}}
 	attempts := 0
 	for now, end := time.Unix(0, 0), time.Unix(3600, 0); now.Before(end) && attempts < 1000; attempts++ {

@@ -1,21 +1,21 @@
 package worker
 
 import (
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
-	"quorumta/internal/policy/providers"
+	"quorumta/policy/providers"
 	"quorumta/queue/event"
 )
 
 // updateSiteStatus reports the verdicts of an attempt to its destination, which shows them to operators.
-func (w *worker) updateSiteStatus(a *Attempt, j *window.Job, verdicts []outcome.Verdict) {
+func (w *worker) updateSiteStatus(a *Attempt, j *activequeue.Job, verdicts []outcome.Verdict) {
 	delivered := false
 	for i := range verdicts {
 		switch v := &verdicts[i]; v.What {
 		case outcome.Delivered:
 			delivered = true
-		case outcome.Deferred, outcome.Doubted, outcome.Failed:
+		case outcome.Deferred, outcome.InDoubt, outcome.Failed:
 			w.destQueue.Site.RecordFailure(a.Message, v.Recipient, site.Undelivered{
 				Why: site.Failure{Kind: v.Kind, Host: a.Host, Reply: v.Reply}, Permanent: v.What == outcome.Failed, PassedOn: j.WaysOut != nil,
 				Mailbox: v.Class.Scope == providers.ScopeRecipient || v.Kind == event.ErrorQuota, Greylisted: v.Class.Meaning == "greylisted",

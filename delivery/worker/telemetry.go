@@ -15,14 +15,13 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/delivery/meters"
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/transport"
-	"quorumta/delivery/window"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // ContinueTrace makes the span in which the message was routed the parent of the attempt's spans, unless the
@@ -30,8 +29,8 @@ import (
 func (a *Attempt) ContinueTrace(routing trace.SpanContext) { a.routeSpan = routing }
 
 // continueJobTrace is ContinueTrace for the attempt of a job. A job that has waited too long starts a new trace.
-func (a *Attempt) continueJobTrace(j *window.Job) {
-	if time.Since(j.Routed.At) <= office.TraceAge {
+func (a *Attempt) continueJobTrace(j *activequeue.Job) {
+	if time.Since(j.Routed.At) <= leader.TraceAge {
 		a.routeSpan = j.Routed.Span
 	}
 }
@@ -50,7 +49,7 @@ func (a *Attempt) startMessageSpan(ctx context.Context, name string, options ...
 }
 
 // startSpan starts the attempt's span, and records how long its job has waited for the destination.
-func (a *Attempt) startSpan(ctx context.Context, j *window.Job) (context.Context, trace.Span) {
+func (a *Attempt) startSpan(ctx context.Context, j *activequeue.Job) (context.Context, trace.Span) {
 	a.continueJobTrace(j)
 	spanCtx, span := a.startMessageSpan(ctx, "delivery.attempt", trace.WithSpanKind(trace.SpanKindClient))
 	a.spanContext = span.SpanContext()
@@ -112,14 +111,14 @@ func (a *Attempt) traceOutcome(ctx context.Context, verdicts []outcome.Verdict) 
 		attribute.String("quorumta.router", cmp.Or(worst.Router, a.Router)), attribute.String("quorumta.transport", a.Transport),
 		attribute.String("server.address", a.Host), attribute.String("network.peer.address", a.IP),
 		attribute.Int("quorumta.recipients", len(verdicts)), attribute.Int("quorumta.recipients.delivered", delivered),
-		attribute.String("quorumta.outcome", worst.Name()), attribute.Bool("quorumta.in_doubt", worst.What == outcome.Doubted),
+		attribute.String("quorumta.outcome", worst.Name()), attribute.Bool("quorumta.in_doubt", worst.What == outcome.InDoubt),
 	)
 	traceReply(span, worst.Reply, worst.Kind, worst.What != outcome.Delivered && worst.What != outcome.Returned)
 }
 
 // severity ranks outcomes from delivered (0) to failed (4).
 func severity(w outcome.Result) int {
-	return map[outcome.Result]int{outcome.Returned: 1, outcome.Deferred: 2, outcome.Doubted: 3, outcome.Failed: 4}[w]
+	return map[outcome.Result]int{outcome.Returned: 1, outcome.Deferred: 2, outcome.InDoubt: 3, outcome.Failed: 4}[w]
 }
 
 // traceReply records a reply on a span. If failed is set, it marks the span as an error whose error.type is
@@ -193,8 +192,8 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 	lines := a.pool.o.Log.Enabled(ctx, slog.LevelInfo)
 	for i := range verdicts {
 		v := &verdicts[i]
-		a.pool.o.Meters.CountOutcome(ctx, meters.Labels{Outcome: v.Name(), Transport: a.Transport})
-		if v.What == outcome.Doubted {
+		a.pool.o.Meters.CountOutcome(ctx, OutcomeLabels{Outcome: v.Name(), Transport: a.Transport})
+		if v.What == outcome.InDoubt {
 			a.pool.o.Meters.Doubts.Add(ctx, 1)
 		}
 		if v.IsRetainedJournal() {
@@ -224,7 +223,7 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 			slog.String("tls", a.TLS),
 			slog.String("key_exchange", a.KeyExchange),
 			slog.String("reply", v.Reply.String()),
-			slog.Bool("in_doubt", v.What == outcome.Doubted),
+			slog.Bool("in_doubt", v.What == outcome.InDoubt),
 			slog.Int64("delay_ms", now.Sub(a.Message.At).Milliseconds()),
 			slog.Uint64("attempt", uint64(a.claim.Number)),
 			slog.Uint64("shard", uint64(a.leader.Shard())),

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/policy/providers"
 )
 
 // widestDeferral returns the deferral that affects the most mail: the first that is about all mail for the
@@ -21,15 +21,15 @@ func widestDeferral(verdicts []outcome.Verdict) (widest outcome.Verdict, all boo
 		switch v := &verdicts[i]; {
 		case v.What != outcome.Deferred:
 			all = false
-		case widest.What == 0 || (isWide(v.Class) && !isWide(widest.Class)):
+		case widest.What == 0 || (affectsSite(v.Class) && !affectsSite(widest.Class)):
 			widest = *v
 		}
 	}
 	return widest, all
 }
 
-// isWide reports whether a reply calls for an action on the connection or the destination.
-func isWide(c providers.Class) bool { return c.Limit() || c.Action.Slows() }
+// affectsSite reports whether a reply calls for an action on the connection or the destination.
+func affectsSite(c providers.Class) bool { return c.Limit() || c.Action.Slows() }
 
 // blamesHost reports whether a session that ended with a reply of class c, or with none, counts as a failure of
 // the host. It does not if the reply is handled otherwise.
@@ -68,7 +68,7 @@ func (w *worker) hastenIfYielding(verdicts []outcome.Verdict) {
 
 // dropExcessConnection closes a connection that exceeds the host's limit, lowers the destination's concurrency
 // and returns the recipients to the queue.
-func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window.Job, x *transaction) {
+func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *activequeue.Job, x *transaction) {
 	if from, ok := site.HostOf(w.conn); ok && x.err != nil {
 		w.destQueue.Site.Avoid(from)
 	}
@@ -125,8 +125,8 @@ func (w *worker) observeReplies(verdicts []outcome.Verdict) {
 	}
 }
 
-// sameVerdict returns an identical verdict for each recipient.
-func sameVerdict(recipients []uint32, kind outcome.Result, cause site.Failure) []outcome.Verdict {
+// uniformVerdicts returns an identical verdict for each recipient.
+func uniformVerdicts(recipients []uint32, kind outcome.Result, cause site.Failure) []outcome.Verdict {
 	verdicts := make([]outcome.Verdict, len(recipients))
 	for i, n := range recipients {
 		verdicts[i] = outcome.Verdict{Recipient: n, What: kind, Kind: cause.Kind, Reply: cause.Reply}
@@ -134,9 +134,9 @@ func sameVerdict(recipients []uint32, kind outcome.Result, cause site.Failure) [
 	return verdicts
 }
 
-// siteVerdicts is like sameVerdict for a failure of the destination s, and classifies the reply.
+// siteVerdicts is like uniformVerdicts for a failure of the destination s, and classifies the reply.
 func siteVerdicts(s *site.Site, recipients []uint32, kind outcome.Result, cause site.Failure) []outcome.Verdict {
-	verdicts := sameVerdict(recipients, kind, cause)
+	verdicts := uniformVerdicts(recipients, kind, cause)
 	class := s.Classify(cause.Kind, cause.Reply)
 	for i := range verdicts {
 		verdicts[i].Class = class

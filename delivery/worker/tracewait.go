@@ -6,11 +6,10 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/delivery/internal/waitreason"
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
-	"quorumta/internal/system/tracing"
-	"quorumta/queue/office"
+	"quorumta/internal/tracing"
+	"quorumta/queue/leader"
 )
 
 // minJobWait is the shortest wait for a destination that gets a span.
@@ -18,7 +17,7 @@ const minJobWait = 5 * time.Millisecond
 
 // traceJobWait records the time that a job has spent in the active queue, waiting for a connection, a rate
 // limit or the end of a backoff. The attempt must have its span.
-func (a *Attempt) traceJobWait(ctx context.Context, j *window.Job) {
+func (a *Attempt) traceJobWait(ctx context.Context, j *activequeue.Job) {
 	waited := time.Since(j.Routed.At)
 	if !a.spanContext.IsSampled() || j.Routed.At.IsZero() || waited < minJobWait {
 		return
@@ -26,7 +25,7 @@ func (a *Attempt) traceJobWait(ctx context.Context, j *window.Job) {
 	if !a.routeSpan.IsValid() {
 		a.routeSpan = a.spanContext // the attempt may have started a new trace
 	}
-	_, span := a.startMessageSpan(ctx, "delivery.wait", trace.WithTimestamp(time.Now().Add(-min(waited, office.TraceAge))))
+	_, span := a.startMessageSpan(ctx, "delivery.wait", trace.WithTimestamp(time.Now().Add(-min(waited, leader.TraceAge))))
 	a.pool.explainWait(j, waited).Describe(span, waited)
 	span.End()
 	j.Routed.At = time.Now() // the job may have to wait again
@@ -43,9 +42,9 @@ func (t task) traceWait(waited time.Duration) {
 }
 
 // explainWait returns why a job has just waited in the active queue.
-func (p *Pool) explainWait(j *window.Job, waited time.Duration) waitreason.Wait {
+func (p *Pool) explainWait(j *activequeue.Job, waited time.Duration) Wait {
 	if t, ok := j.Ticket.(*Ticket); ok {
-		return waitreason.Wait{Reason: "delegated", For: waitreason.ForTurn, Detail: t.Subject + " fails on the shard's leader", Error: t.Summary}
+		return Wait{Reason: "delegated", For: waitForConnection, Detail: t.Subject + " fails on the shard's leader", Error: t.Summary}
 	}
 	w, specific := p.explainWaitAt(j.Lane.Site, waited)
 	if specific || j.WaysOut == nil {
@@ -64,7 +63,7 @@ func (p *Pool) explainWait(j *window.Job, waited time.Duration) waitreason.Wait 
 
 // explainWaitAt returns why mail has just waited for s. specific is set for an outage or a rate limit, which must have
 // lasted into the second half of the wait.
-func (p *Pool) explainWaitAt(s *site.Site, waited time.Duration) (w waitreason.Wait, specific bool) {
+func (p *Pool) explainWaitAt(s *site.Site, waited time.Duration) (w Wait, specific bool) {
 	w.Host = s.BaseKey()
 	if hosts := s.Hosts(); len(hosts) > 0 {
 		w.Host = hosts[0].Name
@@ -72,11 +71,11 @@ func (p *Pool) explainWaitAt(s *site.Site, waited time.Duration) (w waitreason.W
 	now := p.o.Now()
 	w.Error, _ = s.DelaysSince(now.Add(-waited))
 	lateError, rule := s.DelaysSince(now.Add(-waited / 2))
-	w.For = waitreason.ForTurn
+	w.For = waitForConnection
 	switch {
 	case lateError != "":
 		w.Reason = "outage"
-		w.For = waitreason.ForSite
+		w.For = waitForSite
 		w.Detail = "the destination was backing off after failures"
 	case rule != "":
 		w.Reason = "rate_limit"

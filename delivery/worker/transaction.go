@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
@@ -45,7 +45,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	if isLocalError(x.err) && !x.result.Dot {
 		cause = localCause(x.err)
 	}
-	x.verdicts = outcome.Judge(a.recipients, x.result, x.err, cause, s.Classify)
+	x.verdicts = outcome.JudgeTransaction(a.recipients, x.result, x.err, cause, s.Classify)
 	explained := x.err != nil && x.blameMailbox(s)
 	if a.unsent {
 		w.attributeToNode(a, x.verdicts)
@@ -101,7 +101,7 @@ func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
 	t := failover.Transaction{Recipients: len(verdicts)}
 	for i := range verdicts {
 		switch v := &verdicts[i]; v.What {
-		case outcome.Doubted:
+		case outcome.InDoubt:
 			t.InDoubt = true
 		case outcome.Failed:
 			t.Rejected++
@@ -113,7 +113,7 @@ func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
 			if matchesPattern(s, v) {
 				t.Matched = true
 			}
-			if v.Class.Action.SparesOtherHosts() && !isWide(t.Sparing) {
+			if v.Class.Action.SparesOtherHosts() && !affectsSite(t.Sparing) {
 				t.Sparing = v.Class
 			}
 		}

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
-	"quorumta/delivery/window"
 )
 
 // FirstUsable returns the index of the first destination that is neither suspended nor down, or -1. A
@@ -20,7 +20,7 @@ func (p *Pool) FirstUsable(sites []*site.Site) int {
 
 // rerouteTime returns when a job that was not tried should be routed again: now if its destination is
 // suspended and it has other upstreams or source addresses, and otherwise the zero time.
-func (p *Pool) rerouteTime(j *window.Job) time.Time {
+func (p *Pool) rerouteTime(j *activequeue.Job) time.Time {
 	if (j.WaysOut != nil && p.o.Suspensions.IsSuspended(j.Lane.Site)) || j.Lane.Site.NeedsFallback() {
 		return p.o.Now()
 	}
@@ -31,7 +31,7 @@ func (p *Pool) rerouteTime(j *window.Job) time.Time {
 // instead, and suspended lists the upstreams that may take them later.
 type handover struct {
 	recipients []uint32
-	upstreams  *window.Upstreams
+	upstreams  *activequeue.Upstreams
 	to         *site.Site
 	suspended  []*site.Site
 }
@@ -39,7 +39,7 @@ type handover struct {
 // planHandover selects the recipients that another upstream may accept and changes their verdicts to Returned.
 // Delivered and in-doubt recipients never move. If no upstream is left the verdicts stand, except that
 // failures become deferrals when another upstream may accept the mail later.
-func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (h handover) {
+func (p *Pool) planHandover(a *Attempt, j *activequeue.Job, verdicts []outcome.Verdict) (h handover) {
 	if j.WaysOut == nil {
 		return h
 	}
@@ -95,7 +95,7 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 }
 
 // handOver passes recipients to the next upstream. Their verdicts must already be committed.
-func (p *Pool) handOver(j *window.Job, h handover) {
+func (p *Pool) handOver(j *activequeue.Job, h handover) {
 	for _, s := range h.suspended {
 		p.waiters.add(s, j.ID, h.recipients)
 		p.RetryResumed() // the suspension may have ended in the meantime

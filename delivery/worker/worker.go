@@ -11,27 +11,27 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
+	"quorumta/delivery/activequeue"
+	"quorumta/delivery/delegation"
+	"quorumta/delivery/failover"
 	"quorumta/delivery/failures"
-	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
-	"quorumta/delivery/window"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/panics"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/encryption"
+	"quorumta/internal/goroutine"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
+	"quorumta/queue/leader"
 )
 
 // worker runs the jobs of one destination queue over one connection at a time.
 type worker struct {
 	*Pool
-	destQueue *window.DestinationQueue
+	destQueue *activequeue.DestinationQueue
 	prefetch  *prefetchQueue
 	conn      transport.Conn
 	// dialedAt is when the setup of the last session began, and offeredAt when the last transaction did.
@@ -39,7 +39,7 @@ type worker struct {
 	// sentOnConn counts the messages sent over conn.
 	sentOnConn int
 	// job and history are those of the current attempt.
-	job     *window.Job
+	job     *activequeue.Job
 	history failover.History
 	// message is the message being sent. sent is set if it counts against the host's rate limit; one that we
 	// abandoned before the dot does not.
@@ -118,11 +118,11 @@ func (w *worker) runTask(t task) (connected bool) {
 
 // prepareTask creates and routes the attempt for a job. If no recipient can be tried now, it finishes the job
 // and returns an empty task.
-func (p *Pool) prepareTask(j *window.Job) (t task) {
+func (p *Pool) prepareTask(j *activequeue.Job) (t task) {
 	defer p.recoverJob(j, func() { t = task{} })
 	plan := j.Plan
 	j.Plan = nil
-	if plan != nil && p.o.Now().Sub(plan.At) > freshFor {
+	if plan != nil && p.o.Now().Sub(plan.At) > planTTL {
 		plan = nil
 	}
 	a := p.readJob(j, plan)
@@ -151,21 +151,21 @@ func (p *Pool) prepareTask(j *window.Job) (t task) {
 
 // recoverJob must be deferred. It recovers from a panic, reschedules the job and calls cleanup, so that one
 // message cannot crash the node.
-func (p *Pool) recoverJob(j *window.Job, cleanup func()) {
+func (p *Pool) recoverJob(j *activequeue.Job, cleanup func()) {
 	if panicked := recover(); panicked != nil {
-		_ = panics.Report(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
+		_ = goroutine.ReportPanic(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
 		p.o.Window.Done(j, p.o.Now().Add(outcome.InternalErrorDelay))
 		cleanup()
 	}
 }
 
-// freshFor is how long a routing result is used without rereading and rerouting the message. The claim detects
+// planTTL is how long a routing result is used without rereading and rerouting the message. The claim detects
 // stale state.
-const freshFor = time.Second
+const planTTL = time.Second
 
 // readJob returns an attempt for the job's recipients that are still due, or nil if there are none. If plan is
 // not nil it must be fresh, and its message is used without rereading.
-func (p *Pool) readJob(j *window.Job, plan *window.Plan) *Attempt {
+func (p *Pool) readJob(j *activequeue.Job, plan *activequeue.Plan) *Attempt {
 	if j.Session != nil {
 		return p.newHelperAttempt(j)
 	}
@@ -183,7 +183,7 @@ func (p *Pool) readJob(j *window.Job, plan *window.Plan) *Attempt {
 	var due []uint32
 	now := q.Now()
 	for _, n := range j.Recipients {
-		if recipient.Due(m, n, now) {
+		if recipient.IsDue(m, n, now) {
 			due = append(due, n)
 		}
 	}
@@ -207,7 +207,7 @@ func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 
 // deliver sends the message over the current or a new connection, follows the steps that failover.Next
 // returns, and records the outcome. It returns false if the worker must exit.
-func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
+func (w *worker) deliver(ctx context.Context, a *Attempt, j *activequeue.Job) bool {
 	w.job = j
 	a.site = w.destQueue.Site
 	w.beginHistory(a, j.WaysOut != nil)
@@ -255,7 +255,7 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 }
 
 // finish reports the attempt's last transaction to the destination and records its verdicts.
-func (w *worker) finish(ctx context.Context, a *Attempt, j *window.Job, x *transaction, step failover.Step) {
+func (w *worker) finish(ctx context.Context, a *Attempt, j *activequeue.Job, x *transaction, step failover.Step) {
 	if !a.unsent {
 		w.updateSiteHealth(x)
 		w.adjustPace(a, x, w.offeredAt)
@@ -280,7 +280,7 @@ func isLocalError(err error) bool {
 // encryption key is missing, or we are shutting down.
 func localCause(err error) outcome.Cause {
 	cause := outcome.Cause{Kind: event.ErrorInternal, Reply: mail.Reply{Text: err.Error()}}
-	if errors.Is(err, office.ErrStale) || errors.Is(err, office.ErrLeadershipLost) || errors.Is(err, encryption.ErrNoKey) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, leader.ErrStale) || errors.Is(err, leader.ErrLeadershipLost) || errors.Is(err, encryption.ErrNoKey) || errors.Is(err, context.Canceled) {
 		cause.Kind = event.ErrorNone
 	}
 	return cause
@@ -288,7 +288,7 @@ func localCause(err error) outcome.Cause {
 
 // connect opens a connection and reports success. On failure it ends the attempt: the job keeps waiting if the
 // destination only refused an additional connection, and otherwise its recipients are deferred or failed.
-func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
+func (w *worker) connect(ctx context.Context, a *Attempt, j *activequeue.Job) bool {
 	done := a.watchSilence(event.ErrorConnectTimeout)
 	sessionCtx, stop := w.untilRerouted(ctx, a)
 	failure := w.openSession(sessionCtx, a, failover.Step{})
@@ -359,7 +359,7 @@ func (w *worker) waitForRecord(recorded <-chan struct{}) {
 // send runs the mail transaction while the claim is being committed.
 func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, err error) {
 	defer func() {
-		if panicErr := panics.Report(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); panicErr != nil {
+		if panicErr := goroutine.ReportPanic(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); panicErr != nil {
 			res = untriedResult(a)
 			err = &transport.Error{Phase: transport.PhaseContent, Err: panicErr, Ours: true}
 			res.Dot = a.proposed && a.claiming == nil && a.claimErr == nil // the fencing check has run, so the dot may have been sent
@@ -369,7 +369,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	a.Peer = peer
 	content, err := a.Content()
 	if err != nil {
-		a.damaged = errors.Is(err, office.ErrDamaged)
+		a.damaged = errors.Is(err, leader.ErrDamaged)
 		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: fmt.Errorf("cannot read the content of the message: %w", err), Ours: true}
 	}
 	defer func() { _ = content.Close() }()
@@ -403,7 +403,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 		w.message.Recipients = append(w.message.Recipients, r.Recipient)
 		// Retries avoid CHUNKING, in case the server advertises it but cannot handle it. A helper's copy of a mailing may
 		// not show the earlier attempt.
-		w.message.Plain = w.message.Plain || r.Attempt > 0 || (a.session != nil && len(a.Message.Recipients) > maxUncached)
+		w.message.Plain = w.message.Plain || r.Attempt > 0 || (a.session != nil && len(a.Message.Recipients) > maxUncachedRecipients)
 	}
 	if err := a.pool.rules.Load().Outgoing.RewriteRecipients(a.Transport, w.message.Recipients, a.Facts, e.UTF8); err != nil {
 		return w.prepareFailureResult(ctx, a, err)
@@ -414,7 +414,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	traceReplies(span, &res)
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
-		a.damaged = errors.Is(err, office.ErrDamaged)
+		a.damaged = errors.Is(err, leader.ErrDamaged)
 	}
 	return res, err
 }
@@ -422,14 +422,14 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 // prepareFailureResult converts an error from prepareContent into a transaction result.
 func (w *worker) prepareFailureResult(ctx context.Context, a *Attempt, err error) (transport.Result, error) {
 	res := untriedResult(a)
-	var prepareErr *outgoing.Refusal
+	var prepareErr *outgoing.PrepareError
 	if errors.As(err, &prepareErr) {
 		w.o.Log.ErrorContext(ctx, "failed to prepare the message for delivery", "id", a.Message.Accepted.ID, "error", err)
 		res.Mail = prepareErr.Reply
 		a.unsent = true
 		return res, nil
 	}
-	a.damaged = errors.Is(err, office.ErrDamaged)
+	a.damaged = errors.Is(err, leader.ErrDamaged)
 	return res, &transport.Error{Phase: transport.PhaseMail, Err: err, Ours: true}
 }
 
@@ -487,7 +487,7 @@ func (w *worker) updateSiteHealth(x *transaction) {
 
 // recordAsync commits the verdicts in the background and returns a channel that is closed when it has
 // finished. last is the attempt's last step.
-func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdict, last failover.Action) (recorded <-chan struct{}) {
+func (w *worker) recordAsync(a *Attempt, j *activequeue.Job, verdicts []outcome.Verdict, last failover.Action) (recorded <-chan struct{}) {
 	done := make(chan struct{})
 	if !a.unsent && !a.withheld {
 		w.observeReplies(verdicts)

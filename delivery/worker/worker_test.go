@@ -6,10 +6,9 @@ import (
 	"time"
 
 	"quorumta/delivery/outcome"
-	"quorumta/internal/policy"
+	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // The backlog is mail accepted before an outage ended, and it yields only at high commit latency.
@@ -64,9 +63,9 @@ func TestOnlyFirstHostReplyCountsForSenderFailureRate(t *testing.T) {
 		"it was away to the end": {event.ErrorConnect, outcome.Verdict{What: outcome.Failed, Kind: event.ErrorConnect, Expired: true}, ""},
 		"not tried in time":      {0, outcome.Verdict{What: outcome.Failed, Kind: event.ErrorInternal, Expired: true}, ""},
 	} {
-		a := &Attempt{pool: &Pool{}, Attempt: outcome.Attempt{Message: &state.Message{Recipients: []roster.Recipient{{Error: c.before}}}}}
+		a := &Attempt{pool: &Pool{}, Attempt: outcome.Attempt{Message: &state.Message{Recipients: []state.Recipient{{Error: c.before}}}}}
 		got := ""
-		a.reportTried(func(_ context.Context, _ *policy.Facts, failed bool) {
+		a.reportTried(func(_ context.Context, _ *policy.Input, failed bool) {
 			got += map[bool]string{true: "refused", false: "taken"}[failed]
 		}, nil, []outcome.Verdict{c.verdict})
 		if got != c.want {

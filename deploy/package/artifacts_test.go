@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 func TestSBOMDescribesTheBinary(t *testing.T) {
@@ -57,7 +57,7 @@ func TestSBOMListsLinkedModules(t *testing.T) {
 }
 
 func TestChecksumsVerifyWithSha256sum(t *testing.T) {
-	program := testenv.Program(t, "coreutils", "sha256sum")
+	program := testenv.RequireProgram(t, "coreutils", "sha256sum")
 	from, to := t.TempDir(), filepath.Join(t.TempDir(), "dist")
 	for _, name := range []string{"b.rpm", "a.deb"} {
 		if err := os.WriteFile(filepath.Join(from, name), []byte(name), 0o600); err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/emersion/go-message"
 
-	"quorumta/internal/system/lazyregexp"
+	"quorumta/internal/lazyregexp"
 	"quorumta/mail"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/emersion/go-message"
 
-	"quorumta/internal/system/lazyregexp"
+	"quorumta/internal/lazyregexp"
 	"quorumta/mail"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/system/lazyregexp"
+	"quorumta/internal/lazyregexp"
 	"quorumta/mail"
 )
 

@@ -21,15 +21,15 @@ func (f Field) ASCII() (in Field, whole bool) {
 	whole = true
 	switch lower := strings.ToLower(name); {
 	case lower == "content-type" || lower == "content-disposition":
-		value = parametersASCII(value)
+		value = downgradeParameters(value)
 	case strings.HasPrefix(lower, "list-") || strings.HasSuffix(lower, "-id") || lower == "references" || lower == "in-reply-to" || lower == "archived-at":
-		value = linksASCII(value, width)
+		value = downgradeLinks(value, width)
 	case isAddressField(lower) || !strings.ContainsAny(value, " \t") && strings.Contains(value, "@"):
-		value, whole = addressesASCII(value, width)
+		value, whole = downgradeAddressList(value, width)
 	default:
-		value = textASCII(value, width)
+		value = downgradeText(value, width)
 	}
-	return Make(name, value).Folded(), whole
+	return NewField(name, value).Folded(), whole
 }
 
 // isAddressField reports whether the lowercase name is that of a field containing addresses (RFC 5322, section
@@ -43,9 +43,9 @@ func isAddressField(name string) bool {
 	return HasAddresses(name)
 }
 
-// textASCII encodes the words of unstructured text that are non-ASCII or too long for a line. Addresses remain
+// downgradeText encodes the words of unstructured text that are non-ASCII or too long for a line. Addresses remain
 // machine-readable. width is the space left on the first line.
-func textASCII(value string, width int) string {
+func downgradeText(value string, width int) string {
 	const whitespace = " \t"
 	var b strings.Builder
 	coded := "" // adjacent words to encode together
@@ -62,7 +62,7 @@ func textASCII(value string, width int) string {
 			n = len(value)
 		}
 		word := value[:n]
-		address, ok := addressASCII(strings.Trim(word, "<>(),;."))
+		address, ok := downgradeAddress(strings.Trim(word, "<>(),;."))
 		switch {
 		case word == "": // the value starts with white space
 		case isASCII(word) && n < maxLineLen-preferredLineLen:
@@ -84,9 +84,9 @@ func textASCII(value string, width int) string {
 	return b.String() + between
 }
 
-// addressASCII converts an address's domain to A-labels. ok is false if the address is invalid or still not
+// downgradeAddress converts an address's domain to A-labels. ok is false if the address is invalid or still not
 // ASCII.
-func addressASCII(text string) (address string, ok bool) {
+func downgradeAddress(text string) (address string, ok bool) {
 	if isASCII(text) {
 		return text, true
 	}
@@ -97,9 +97,9 @@ func addressASCII(text string) (address string, ok bool) {
 	return a.String(), true
 }
 
-// linksASCII percent-encodes the non-ASCII bytes between < and > (RFC 3987, section 3.1), and encodes the rest
+// downgradeLinks percent-encodes the non-ASCII bytes between < and > (RFC 3987, section 3.1), and encodes the rest
 // as text.
-func linksASCII(value string, width int) string {
+func downgradeLinks(value string, width int) string {
 	var b strings.Builder
 	for value != "" {
 		start := strings.IndexByte(value, '<')
@@ -107,7 +107,7 @@ func linksASCII(value string, width int) string {
 		if start < 0 || end <= start {
 			start, end = len(value), len(value)
 		}
-		b.WriteString(textASCII(value[:start], width-b.Len()))
+		b.WriteString(downgradeText(value[:start], width-b.Len()))
 		for i := start; i < end; i++ {
 			if value[i] < utf8.RuneSelf {
 				b.WriteByte(value[i])
@@ -120,16 +120,16 @@ func linksASCII(value string, width int) string {
 	return b.String()
 }
 
-// addressesASCII converts an address list to ASCII, encoding the display names. An address without an ASCII
+// downgradeAddressList converts an address list to ASCII, encoding the display names. An address without an ASCII
 // form becomes the name of an empty group (RFC 6857, section 3.1.4), and whole is then false.
-func addressesASCII(value string, width int) (list string, whole bool) {
+func downgradeAddressList(value string, width int) (list string, whole bool) {
 	var b strings.Builder
 	whole = true
 	for value != "" {
 		end := nextDelimiter(value)
 		before, width := value[:end], width-b.Len()
 		if !strings.HasPrefix(value[end:], "<") {
-			text, ok := mailboxASCII(before, width)
+			text, ok := downgradeMailbox(before, width)
 			whole = whole && ok
 			end = min(end+1, len(value))
 			b.WriteString(text + value[len(before):end])
@@ -138,12 +138,12 @@ func addressesASCII(value string, width int) (list string, whole bool) {
 		}
 		address, rest, _ := strings.Cut(value[end+1:], ">")
 		value = rest
-		if plain, ok := addressASCII(address); ok {
-			b.WriteString(phraseASCII(before, width) + "<" + plain + ">")
+		if plain, ok := downgradeAddress(address); ok {
+			b.WriteString(downgradePhrase(before, width) + "<" + plain + ">")
 			continue
 		}
 		whole = false
-		b.WriteString(phraseASCII(before+address, width) + ":;")
+		b.WriteString(downgradePhrase(before+address, width) + ":;")
 	}
 	return b.String(), whole
 }
@@ -167,20 +167,20 @@ func nextDelimiter(value string) int {
 	return len(value)
 }
 
-// mailboxASCII converts a list element without angle brackets to ASCII. It is either an address with optional
+// downgradeMailbox converts a list element without angle brackets to ASCII. It is either an address with optional
 // comments, or a group name.
-func mailboxASCII(text string, width int) (in string, whole bool) {
+func downgradeMailbox(text string, width int) (in string, whole bool) {
 	if isASCII(text) {
 		return text, true
 	}
 	boxes := Mailboxes(text)
 	if len(boxes) == 0 {
-		return phraseASCII(text, width), true
+		return downgradePhrase(text, width), true
 	}
 	start, end := boxes[0].AddrStart, boxes[0].AddrEnd
-	address, ok := addressASCII(text[start:end])
+	address, ok := downgradeAddress(text[start:end])
 	if !ok {
-		return phraseASCII(text, width) + ":;", false
+		return downgradePhrase(text, width) + ":;", false
 	}
 	comment := func(s string) string {
 		inside := strings.Trim(s, " \t()")
@@ -192,8 +192,8 @@ func mailboxASCII(text string, width int) (in string, whole bool) {
 	return comment(text[:start]) + address + comment(text[end:]), true
 }
 
-// phraseASCII encodes a non-ASCII display name, preserving the surrounding white space.
-func phraseASCII(text string, width int) string {
+// downgradePhrase encodes a non-ASCII display name, preserving the surrounding white space.
+func downgradePhrase(text string, width int) string {
 	name := strings.Trim(text, " \t")
 	if isASCII(name) {
 		return text

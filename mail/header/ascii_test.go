@@ -45,7 +45,7 @@ func TestLongFields(t *testing.T) {
 		strings.Repeat("a word ", 300) + "end", strings.Repeat("x", 1500), strings.Repeat("x", 950) + " y",
 	} {
 		for _, name := range []string{"X-Note", "X-" + strings.Repeat("Long", 15)} {
-			f, ok := Parse(name+": "+text, false)
+			f, ok := ParseField(name+": "+text, false)
 			if !ok {
 				t.Fatalf("Parse() rejected the field %s", name)
 			}
@@ -66,12 +66,12 @@ func TestLongFields(t *testing.T) {
 		}
 	}
 	list := strings.Repeat("Jörg Müller <joerg@else.example>, ", 300) + "b@c.example"
-	f, _ := Parse("To: "+list, false)
+	f, _ := ParseField("To: "+list, false)
 	all, err := mail.ParseAddressList(f.Text())
 	if err != nil || len(all) != 301 || all[0].Name != "Jörg Müller" || all[299].Address != "joerg@else.example" {
 		t.Errorf("ParseAddressList() = %d addresses, %v, want the original 301", len(all), err)
 	}
-	if f, _ = Parse("To: "+strings.Repeat("b@c.example,", 300)+"b@c.example", false); len(strings.Split(string(f), "\r\n")[0]) > 998 {
+	if f, _ = ParseField("To: "+strings.Repeat("b@c.example,", 300)+"b@c.example", false); len(strings.Split(string(f), "\r\n")[0]) > 998 {
 		t.Error("an address list without spaces was not folded")
 	}
 }
@@ -84,8 +84,8 @@ func TestParameters(t *testing.T) {
 		`multipart/mixed; x; name="a;b=c\"" ; BOUNDARY="----=_1`, "multipart/mixed; boundary=----=_1 charset=utf-8", "multipart/mixed; boundary*0=----; boundary*1==_1",
 		"multipart/mixed; boundary*=us-ascii''----%3D_1", `(a) multipart/mixed (b); "c"; boundary="----=_1"`,
 	} {
-		media, list := Parameters(value)
-		if got := ParameterOf(list, "boundary"); media != "multipart/mixed" || got != "----=_1" {
+		media, list := ParseParameters(value)
+		if got := ParameterValue(list, "boundary"); media != "multipart/mixed" || got != "----=_1" {
 			t.Errorf("Parameters(%s) = %s with boundary %q from %+v, want multipart/mixed and ----=_1", value, media, got, list)
 		}
 	}

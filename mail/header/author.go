@@ -7,13 +7,12 @@ import (
 	"unicode/utf8"
 
 	"quorumta/mail"
-	"quorumta/mail/encoded"
 )
 
-// Domains iterates over the ASCII domains of everything in a From value that a mail client might display as an
+// AuthorDomains iterates over the ASCII domains of everything in a From value that a mail client might display as an
 // author's address, however malformed. It yields "" for a domain that cannot be parsed, and nothing if no text
 // resembles an address with a domain.
-func Domains(value string) iter.Seq[string] {
+func AuthorDomains(value string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		boxes := Mailboxes(value)
 		if len(boxes) == 0 { // mail clients display the raw text
@@ -44,9 +43,9 @@ func Domains(value string) iter.Seq[string] {
 // displayedDomains iterates over the domain after each @ in text, as a reader would see it.
 func displayedDomains(text string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		text = encoded.Words(text)
+		text = DecodeWords(text)
 		if !utf8.ValidString(text) {
-			text = encoded.Text("iso-8859-1", text)
+			text = DecodeCharset("iso-8859-1", text)
 		}
 		_, text, more := strings.Cut(visibleText(text), "@")
 		for more {

@@ -46,7 +46,7 @@ func TestDomains(t *testing.T) {
 		"Acme":                                      "",
 		"":                                          "",
 	} {
-		got := slices.Collect(Domains(" " + value))
+		got := slices.Collect(AuthorDomains(" " + value))
 		for i := range got {
 			if got[i] == "" {
 				got[i] = "?"

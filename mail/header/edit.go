@@ -12,21 +12,21 @@ import (
 // maxRecordedName limits how much of a removed field's name is recorded.
 const maxRecordedName = 100
 
-// Parse builds a field from "Name: value", and returns false if there is no valid name. Non-ASCII text is
+// ParseField builds a field from "Name: value", and returns false if there is no valid name. Non-ASCII text is
 // encoded. If utf8 is set, a field with an address that has no ASCII form stays in UTF-8 (RFC 6532).
-func Parse(line string, utf8 bool) (Field, bool) {
+func ParseField(line string, utf8 bool) (Field, bool) {
 	name, value, ok := strings.Cut(line, ":")
 	if name = strings.Trim(name, " \t"); !ok || !IsName(name) {
 		return "", false
 	}
-	f := Make(name, value)
+	f := NewField(name, value)
 	if plain, whole := f.ASCII(); whole || !utf8 {
 		f = plain
 	}
 	return f.Folded(), true
 }
 
-// NormalizeAdded returns a copy of to in which each field that is not in from has been normalized by Parse. It fails
+// NormalizeAdded returns a copy of to in which each field that is not in from has been normalized by ParseField. It fails
 // if such a field has no valid name.
 func NormalizeAdded(from, to Header, utf8 bool) (Header, error) {
 	to = slices.Clone(to)
@@ -34,7 +34,7 @@ func NormalizeAdded(from, to Header, utf8 bool) (Header, error) {
 		if slices.Contains(from, f) {
 			continue
 		}
-		parsed, ok := Parse(string(f), utf8)
+		parsed, ok := ParseField(string(f), utf8)
 		if !ok {
 			return nil, fmt.Errorf("%q is not a valid header field", f)
 		}
@@ -43,11 +43,11 @@ func NormalizeAdded(from, to Header, utf8 bool) (Header, error) {
 	return to, nil
 }
 
-// Edits returns the edits that turn the header from, at the start of a message, into the header to. Fields
-// that appear in both in the same order are untouched. All fields must be complete, as returned by Make, Exact
+// Diff returns the edits that turn the header from, at the start of a message, into the header to. Fields
+// that appear in both in the same order are untouched. All fields must be complete, as returned by NewField, NewRawField
 // and NormalizeAdded.
-func Edits(from, to Header) []mail.HeaderEdit {
-	d := difference{from: from, left: map[Field]int{}}
+func Diff(from, to Header) []mail.HeaderEdit {
+	d := differ{from: from, left: map[Field]int{}}
 	for _, f := range from {
 		d.left[f]++
 	}
@@ -65,8 +65,8 @@ func Edits(from, to Header) []mail.HeaderEdit {
 	return d.edits
 }
 
-// difference holds the state of Edits.
-type difference struct {
+// differ holds the state of Diff.
+type differ struct {
 	edits   []mail.HeaderEdit
 	from    Header          // original fields not yet processed
 	left    map[Field]int   // occurrences of each field in from
@@ -75,14 +75,14 @@ type difference struct {
 }
 
 // advance moves past the next original field.
-func (d *difference) advance() {
+func (d *differ) advance() {
 	d.left[d.from[0]]--
 	d.at += uint32(len(d.from[0]))
 	d.from = d.from[1:]
 }
 
 // keep removes the original fields before f, inserts the pending ones, and moves past f.
-func (d *difference) keep(f Field) {
+func (d *differ) keep(f Field) {
 	for d.from[0] != f {
 		d.cut()
 	}
@@ -91,7 +91,7 @@ func (d *difference) keep(f Field) {
 }
 
 // cut records the removal of the next original field.
-func (d *difference) cut() {
+func (d *differ) cut() {
 	name := d.from[0].Name()
 	d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Cut: uint32(len(d.from[0])), Was: name[:min(len(name), maxRecordedName)]})
 	d.advance()
@@ -99,7 +99,7 @@ func (d *difference) cut() {
 
 // flushInsert records the insertion of the pending fields, merging it with a removal that ends at the same
 // offset.
-func (d *difference) flushInsert() {
+func (d *differ) flushInsert() {
 	last := len(d.edits) - 1
 	if d.pending.Len() > 0 {
 		if last >= 0 && d.edits[last].At+d.edits[last].Cut == d.at {
@@ -111,15 +111,15 @@ func (d *difference) flushInsert() {
 	d.pending.Reset()
 }
 
-// Edited returns a reader that applies edits to content.
-func Edited(content io.Reader, edits []mail.HeaderEdit) io.Reader {
+// ApplyEdits returns a reader that applies edits to content.
+func ApplyEdits(content io.Reader, edits []mail.HeaderEdit) io.Reader {
 	if len(edits) == 0 {
 		return content
 	}
 	all := make([]io.Reader, 0, 3*len(edits)+1)
 	at := int64(0)
 	for _, e := range edits {
-		all = append(all, io.LimitReader(content, int64(e.At)-at), &skipper{content, int64(e.Cut)}, strings.NewReader(e.Put))
+		all = append(all, io.LimitReader(content, int64(e.At)-at), &discardingReader{content, int64(e.Cut)}, strings.NewReader(e.Put))
 		at = int64(e.At) + int64(e.Cut)
 	}
 	return io.MultiReader(append(all, content)...)
@@ -134,14 +134,14 @@ func SizeChange(edits []mail.HeaderEdit) int64 {
 	return n
 }
 
-// skipper is a reader that discards n bytes from another reader and then returns EOF.
-type skipper struct {
+// discardingReader is a reader that discards n bytes from another reader and then returns EOF.
+type discardingReader struct {
 	r io.Reader
 	n int64
 }
 
 // Read implements io.Reader.
-func (s *skipper) Read([]byte) (int, error) {
+func (s *discardingReader) Read([]byte) (int, error) {
 	n := s.n
 	s.n = 0
 	if _, err := io.CopyN(io.Discard, s.r, n); err != nil && err != io.EOF {

@@ -18,7 +18,7 @@ func edited(t interface {
 	Fatal(...any)
 }, content string, edits []mail.HeaderEdit) string {
 	t.Helper()
-	got, err := io.ReadAll(Edited(iotest.DataErrReader(iotest.OneByteReader(strings.NewReader(content))), edits))
+	got, err := io.ReadAll(ApplyEdits(iotest.DataErrReader(iotest.OneByteReader(strings.NewReader(content))), edits))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func TestEdits(t *testing.T) {
 		"replaced": {Header{from[0], add, from[2], from[3]}, []mail.HeaderEdit{{At: 6, Cut: 14, Was: "B", Put: string(add)}}},
 		"all gone": {nil, []mail.HeaderEdit{{Cut: 6, Was: "A"}, {At: 6, Cut: 14, Was: "B"}, {At: 20, Cut: 6, Was: "A"}, {At: 26, Cut: 6, Was: "C"}}},
 	} {
-		edits := Edits(from, c.to)
+		edits := Diff(from, c.to)
 		if !slices.Equal(edits, c.edits) {
 			t.Errorf("%s: Edits() = %+v, want %+v", name, edits, c.edits)
 		}
@@ -84,7 +84,7 @@ func TestEditsMakeAnyHeader(t *testing.T) {
 		field := rapid.SampledFrom([]Field{"A: 1\r\n", "B: 2\r\n\tthree\r\n", "C: 3\r\n", "D: 4\r\n"})
 		from := Header(rapid.SliceOfN(field, 0, 8).Draw(t, "from"))
 		to := Header(rapid.SliceOfN(field, 0, 8).Draw(t, "to"))
-		edits := Edits(from, to)
+		edits := Diff(from, to)
 		before := string(from.Bytes()) + "body"
 		got := edited(t, before, edits)
 		if got != string(to.Bytes())+"body" || SizeChange(edits) != int64(len(got)-len(before)) {
@@ -110,7 +110,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("FormatMailbox(%q) = %s, want %s", name, got, want)
 		}
 	}
-	f, ok := Parse(`Reply-To: "Müller, Jörg" <a@x.example>, b@x.example`, false)
+	f, ok := ParseField(`Reply-To: "Müller, Jörg" <a@x.example>, b@x.example`, false)
 	if want := "Reply-To: =?utf-8?q?M=C3=BCller=2C_J=C3=B6rg?= <a@x.example>, b@x.example\r\n"; !ok || string(f) != want {
 		t.Errorf("Parse() = %q, want %q", f, want)
 	}

@@ -9,9 +9,9 @@ const (
 	maxLineLen       = 998
 )
 
-// Folded builds a field from a name and a single-line value, folding it at white space. A word is split only
+// NewFoldedField builds a field from a name and a single-line value, folding it at white space. A word is split only
 // if it exceeds the maximum line length.
-func Folded(name, value string) Field {
+func NewFoldedField(name, value string) Field {
 	var b strings.Builder
 	b.Grow(len(name) + len(value) + len(value)/25 + 8)
 	b.WriteString(name + ":")

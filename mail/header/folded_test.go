@@ -13,7 +13,7 @@ func TestFolded(t *testing.T) {
 		"a " + strings.Repeat("b", 2000): "X: a\r\n " + strings.Repeat("b", 997) + "\r\n " + strings.Repeat("b", 997) + "\r\n bbbbbb\r\n",
 		strings.Repeat("c", 996):         "X: " + strings.Repeat("c", 995) + "\r\n c\r\n",
 	} {
-		if got := Folded("X", value); string(got) != want {
+		if got := NewFoldedField("X", value); string(got) != want {
 			t.Errorf("Folded(%.50q) = %q, want %q", value, got, want)
 		}
 	}

@@ -71,9 +71,9 @@ func splitFields(text []byte, begins []int) Header {
 	return h
 }
 
-// Make builds a field from a name and a value. Line breaks in the value become folds (RFC 5322, section 2.2.3)
+// NewField builds a field from a name and a value. Line breaks in the value become folds (RFC 5322, section 2.2.3)
 // and empty lines are dropped, so a value can never end its field or the header.
-func Make(name, value string) Field {
+func NewField(name, value string) Field {
 	var b strings.Builder
 	b.WriteString(name)
 	b.WriteByte(':')
@@ -95,10 +95,10 @@ func Make(name, value string) Field {
 	return Field(b.String())
 }
 
-// Exact builds a field from a name and the raw text after its colon, which may be signed and is therefore
+// NewRawField builds a field from a name and the raw text after its colon, which may be signed and is therefore
 // preserved. It only normalizes line endings to CRLF, indents continuation lines, and drops NULs and empty
 // lines, so that a value can never end its field or the header.
-func Exact(name, value string) Field {
+func NewRawField(name, value string) Field {
 	var b strings.Builder
 	b.WriteString(name + ":")
 	for i, line := range strings.Split(strings.NewReplacer("\x00", "", "\r\n", "\n", "\r", "\n").Replace(value), "\n") {

@@ -97,7 +97,7 @@ func TestMakePreventsHeaderInjection(t *testing.T) {
 		"a\x00b":                  "X: a\r\n\tb\r\n",
 		" folded\r\n  already \n": "X: folded\r\n\talready\r\n",
 	} {
-		if got := Make("X", value); got != want {
+		if got := NewField("X", value); got != want {
 			t.Errorf("Make(%q) = %q, want %q", value, got, want)
 		}
 	}
@@ -112,7 +112,7 @@ func TestExact(t *testing.T) {
 		"one\n\nEvil: 1\r\r":  "X:one\r\n\tEvil: 1\r\n",
 		"a\x00b\n":            "X:ab\r\n",
 	} {
-		if got := Exact("X", value); got != want {
+		if got := NewRawField("X", value); got != want {
 			t.Errorf("Exact(%q) = %q, want %q", value, got, want)
 		}
 	}

@@ -17,11 +17,11 @@ func (m Mailbox) Address(value string) string {
 
 // Mailboxes returns the mailboxes in an address field such as From or To, in order and including group
 // members. Anything that it cannot parse is treated as text.
-func Mailboxes(value string) []Mailbox { return mailboxes(value, true) }
+func Mailboxes(value string) []Mailbox { return scanMailboxes(value, true) }
 
-// mailboxes returns the mailboxes in value that have a domain or, if domain is false, those that lack one.
-func mailboxes(value string, domain bool) []Mailbox {
-	s := scanner{value: value, domain: domain}
+// scanMailboxes returns the mailboxes in value that have a domain or, if domain is false, those that lack one.
+func scanMailboxes(value string, domain bool) []Mailbox {
+	s := mailboxScanner{value: value, domain: domain}
 	for s.at < len(value) {
 		s.step()
 	}
@@ -40,9 +40,9 @@ func (s *span) add(start, end int) {
 	s.end = end
 }
 
-// scanner parses an address list in one pass. White space and comments belong to a mailbox only if they are
+// mailboxScanner parses an address list in one pass. White space and comments belong to a mailbox only if they are
 // inside it.
-type scanner struct {
+type mailboxScanner struct {
 	value string
 	// domain selects mailboxes with a domain, or those without.
 	domain bool
@@ -51,20 +51,20 @@ type scanner struct {
 	// whole is the current mailbox, inside is the text in its angle brackets, and trailing is the text after
 	// them.
 	whole, inside, trailing span
-	state                   brackets
+	state                   bracketState
 }
 
-// brackets is the scanner's position relative to a mailbox's angle brackets.
-type brackets int
+// bracketState is the scanner's position relative to a mailbox's angle brackets.
+type bracketState int
 
 const (
-	beforeBrackets brackets = iota // no angle bracket seen yet
+	beforeBrackets bracketState = iota // no angle bracket seen yet
 	inBrackets
 	afterBrackets
 )
 
 // step consumes one token: a quoted string, a comment, a literal or a character.
-func (s *scanner) step() {
+func (s *mailboxScanner) step() {
 	start, c := s.at, s.value[s.at]
 	s.at++
 	switch c {
@@ -111,7 +111,7 @@ func (s *scanner) step() {
 }
 
 // addToken adds a token to the current mailbox.
-func (s *scanner) addToken(start, end int) {
+func (s *mailboxScanner) addToken(start, end int) {
 	switch s.state {
 	case beforeBrackets:
 		s.whole.add(start, end)
@@ -124,7 +124,7 @@ func (s *scanner) addToken(start, end int) {
 }
 
 // endMailbox emits the current mailbox, if any, and starts the next.
-func (s *scanner) endMailbox() {
+func (s *mailboxScanner) endMailbox() {
 	address := s.whole
 	if s.state == afterBrackets {
 		address = s.inside
@@ -139,7 +139,7 @@ func (s *scanner) endMailbox() {
 }
 
 // emit records a mailbox if its address is nonempty, and has or lacks a domain as s.domain requires.
-func (s *scanner) emit(whole, address span) {
+func (s *mailboxScanner) emit(whole, address span) {
 	if address.start < address.end && strings.Contains(s.value[address.start:address.end], "@") == s.domain {
 		s.found = append(s.found, Mailbox{whole.start, whole.end, address.start, address.end})
 	}

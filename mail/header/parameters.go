@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
-
-	"quorumta/mail/internal/filename"
 )
 
 // Parameter is a name=text parameter of a field such as Content-Type.
@@ -17,24 +15,26 @@ type Parameter struct {
 	start, end int
 }
 
-// Split selects where a parameter ends. Mail clients differ on this point if a field is malformed.
-type Split uint8
+// SplitMode selects where a parameter ends. Mail clients differ on this point if a field is malformed.
+type SplitMode uint8
 
 const (
 	// SplitWords also ends a parameter at a closing quote, at a comment, and where the next parameter seems to
 	// start. It reads filename=a b=c.exe as two parameters.
-	SplitWords Split = iota
+	SplitWords SplitMode = iota
 	// SplitSemicolons ends a parameter only at a semicolon. It reads filename=a b=c.exe as one parameter.
 	SplitSemicolons
 )
 
-// Parameters parses a value such as that of Content-Type into its lowercased first token and its parameters.
+// ParseParameters parses a value such as that of Content-Type into its lowercased first token and its parameters.
 // Like mail clients, it tolerates comments, missing semicolons or quotes, and duplicates.
-func Parameters(value string) (first string, list []Parameter) { return SplitWords.Parameters(value) }
+func ParseParameters(value string) (first string, list []Parameter) {
+	return SplitWords.Parameters(value)
+}
 
 // Parameters is like the function Parameters, but ends parameters according to s. SplitSemicolons lists a quoted
 // parameter once for each text that mail clients derive from it. Parsing takes linear time.
-func (s Split) Parameters(value string) (first string, list []Parameter) {
+func (s SplitMode) Parameters(value string) (first string, list []Parameter) {
 	start, stops, whitespace := 0, "; \t", " \t"
 	if s == SplitWords {
 		start, stops, whitespace = skipSeparators(value, 0), "; \t\r\n(", " \t\r\n"
@@ -63,11 +63,11 @@ func (s Split) Parameters(value string) (first string, list []Parameter) {
 }
 
 // parseName returns the next lowercased parameter name, its offset, and the offset at which "=" must follow.
-func (s Split) parseName(value string, at int) (name string, start, next int) {
+func (s SplitMode) parseName(value string, at int) (name string, start, next int) {
 	if s == SplitWords {
 		start = skipSeparators(value, at)
 		end := skipUntil(value, start, "=; \t\r\n")
-		return strings.ToLower(value[start:end]), start, skipWhite(value, end)
+		return strings.ToLower(value[start:end]), start, skipWhitespace(value, end)
 	}
 	if value[at] == ';' {
 		at++
@@ -78,7 +78,7 @@ func (s Split) parseName(value string, at int) (name string, start, next int) {
 }
 
 // parseUnquoted returns an unquoted parameter value, which may contain spaces, and its end offset.
-func (s Split) parseUnquoted(value string, at int) (text string, end int) {
+func (s SplitMode) parseUnquoted(value string, at int) (text string, end int) {
 	if s == SplitSemicolons {
 		end = skipUntil(value, at, ";")
 		text = strings.TrimSpace(value[at:end])
@@ -89,7 +89,7 @@ func (s Split) parseUnquoted(value string, at int) (text string, end int) {
 	}
 	for word := at; ; {
 		end = skipUntil(value, word, "; \t\r\n")
-		word = skipWhite(value, end)
+		word = skipWhitespace(value, end)
 		stop := skipUntil(value, word, "=; \t\r\n")
 		if word == len(value) || value[word] == ';' || value[word] == '(' || stop > word && strings.HasPrefix(value[stop:], "=") {
 			return value[at:end], end
@@ -99,7 +99,7 @@ func (s Split) parseUnquoted(value string, at int) (text string, end int) {
 
 // parseQuoted returns a quoted parameter value, the other texts that mail clients derive from it, and its end
 // offset.
-func (s Split) parseQuoted(value string, at int) (text string, others []string, end int) {
+func (s SplitMode) parseQuoted(value string, at int) (text string, others []string, end int) {
 	var b strings.Builder
 	for end = at + 1; end < len(value) && value[end] != '"'; end++ {
 		if value[end] == '\\' && end+1 < len(value) {
@@ -112,7 +112,7 @@ func (s Split) parseQuoted(value string, at int) (text string, others []string, 
 		return text, nil, end
 	}
 	// Some clients treat a backslash literally. That matters only if the result has a file name extension.
-	if literal, _, _ := strings.Cut(inside, `"`); inside != text && filename.Extension(literal) != "" {
+	if literal, _, _ := strings.Cut(inside, `"`); inside != text && FileExtension(literal) != "" {
 		others = append(others, literal)
 	}
 	semicolon := skipUntil(value, end, ";")
@@ -145,18 +145,18 @@ func skipSeparators(s string, at int) int {
 	return at
 }
 
-// skipWhite returns the offset after any white space.
-func skipWhite(s string, at int) int {
+// skipWhitespace returns the offset after any white space.
+func skipWhitespace(s string, at int) int {
 	for at < len(s) && strings.IndexByte(" \t\r\n", s[at]) >= 0 {
 		at++
 	}
 	return at
 }
 
-// parametersASCII converts a parameterized value to ASCII, encoding non-ASCII parameters according to RFC
+// downgradeParameters converts a parameterized value to ASCII, encoding non-ASCII parameters according to RFC
 // 2231.
-func parametersASCII(value string) string {
-	_, list := Parameters(value)
+func downgradeParameters(value string) string {
+	_, list := ParseParameters(value)
 	byName, needsEncoding := map[string][]Parameter{}, map[string]bool{}
 	for _, p := range list {
 		name := parseSegment(p).name
@@ -168,15 +168,15 @@ func parametersASCII(value string) string {
 	for _, p := range list {
 		switch name := parseSegment(p).name; {
 		case !needsEncoding[name]:
-			b.WriteString(toASCII(value[at:p.end]))
+			b.WriteString(replaceNonASCII(value[at:p.end]))
 		case p == byName[name][0]:
-			b.WriteString(toASCII(value[at:p.start]) + encodeParameter(toASCII(name), ParameterOf(byName[name], name)))
+			b.WriteString(replaceNonASCII(value[at:p.start]) + encodeParameter(replaceNonASCII(name), ParameterValue(byName[name], name)))
 		default: // This segment was written with the first, so drop its separator too.
-			b.WriteString(toASCII(strings.TrimRight(value[at:p.start], "; \t\r\n")))
+			b.WriteString(replaceNonASCII(strings.TrimRight(value[at:p.start], "; \t\r\n")))
 		}
 		at = p.end
 	}
-	b.WriteString(toASCII(value[at:]))
+	b.WriteString(replaceNonASCII(value[at:]))
 	return b.String()
 }
 
@@ -194,7 +194,7 @@ func encodeParameter(name, text string) string {
 			pieces = append(pieces, "")
 			last = &pieces[len(pieces)-1]
 		}
-		if c := text[i]; c < utf8.RuneSelf && (plainInWord(c) && strings.IndexByte(" */", c) < 0 || c == '.' || c == '_') {
+		if c := text[i]; c < utf8.RuneSelf && (isLiteralInQWord(c) && strings.IndexByte(" */", c) < 0 || c == '.' || c == '_') {
 			*last += string(rune(c))
 		} else {
 			*last += fmt.Sprintf("%%%02X", c)
@@ -209,8 +209,8 @@ func encodeParameter(name, text string) string {
 	return strings.Join(pieces, "; ")
 }
 
-// toASCII replaces each non-ASCII byte with "?".
-func toASCII(s string) string {
+// replaceNonASCII replaces each non-ASCII byte with "?".
+func replaceNonASCII(s string) string {
 	if isASCII(s) {
 		return s
 	}

@@ -6,20 +6,19 @@ import (
 	"unicode/utf8"
 
 	"quorumta/mail"
-	"quorumta/mail/encoded"
 )
 
 // FormatMailbox formats an address with an optional display name (RFC 5322, section 3.4).
 func FormatMailbox(name string, a mail.Address) string {
-	if name = Phrase(name); name == "" {
+	if name = formatPhrase(name); name == "" {
 		return a.String()
 	}
 	return name + " <" + a.String() + ">"
 }
 
-// Phrase formats a display name in ASCII: unchanged, quoted, or as encoded words that contain no special
+// formatPhrase formats a display name in ASCII: unchanged, quoted, or as encoded words that contain no special
 // characters such as commas (RFC 2047, section 5 (3)).
-func Phrase(name string) string {
+func formatPhrase(name string) string {
 	name = strings.Join(strings.FieldsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
 	switch {
 	case !isASCII(name):
@@ -33,8 +32,8 @@ func Phrase(name string) string {
 // DisplayName returns the text of a malformed mailbox as a name for FormatMailbox: decoded, and without quotes, angle
 // brackets and surrounding separators.
 func DisplayName(text string) string {
-	text = strings.NewReplacer(`\"`, "", `"`, "", "<", " ", ">", " ").Replace(encoded.Unlabelled(text))
-	return strings.Trim(encoded.Words(text), " \t,;")
+	text = strings.NewReplacer(`\"`, "", `"`, "", "<", " ", ">", " ").Replace(DecodeUnlabeled(text))
+	return strings.Trim(DecodeWords(text), " \t,;")
 }
 
 func isASCII(s string) bool {
@@ -65,7 +64,7 @@ func EncodeNames(value string) string {
 		if quoted, ok := strings.CutPrefix(name, `"`); ok {
 			name = strings.NewReplacer(`\\`, `\`, `\`, "").Replace(strings.TrimSuffix(quoted, `"`))
 		}
-		b.WriteString(value[done:m.Start] + Phrase(name) + " <")
+		b.WriteString(value[done:m.Start] + formatPhrase(name) + " <")
 		done = m.AddrStart
 	}
 	return b.String() + value[done:]

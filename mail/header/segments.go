@@ -5,21 +5,19 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"quorumta/mail/encoded"
 )
 
-// Reading is one value that a mail client might derive from a parameter.
-type Reading struct {
+// ParameterVariant is one value that a mail client might derive from a parameter.
+type ParameterVariant struct {
 	// Raw is the concatenated text of the parameter's segments.
 	Raw string
 	// Text is Raw with the encoding of RFC 2231 removed. It is still in Charset, which is "" if none is declared.
 	Text, Charset string
 }
 
-// ParameterOf returns the value of the first parameter with the given name, joining and decoding RFC 2231
+// ParameterValue returns the value of the first parameter with the given name, joining and decoding RFC 2231
 // segments. It returns "" if there is none.
-func ParameterOf(list []Parameter, name string) string {
+func ParameterValue(list []Parameter, name string) string {
 	plain, extended, numbered := findSegments(list, name)
 	if len(plain) > 0 {
 		return plain[0].text
@@ -27,11 +25,11 @@ func ParameterOf(list []Parameter, name string) string {
 	return joinSegments(sortSegments(append(extended, numbered...))).Text
 }
 
-// ParameterReadings returns every value that mail clients might use for the named parameter, since they differ on
+// ParameterVariants returns every value that mail clients might use for the named parameter, since they differ on
 // duplicates and missing segments. RFC 2231 values come first, because plain ones may be only fallbacks.
-func ParameterReadings(list []Parameter, name string) []Reading {
+func ParameterVariants(list []Parameter, name string) []ParameterVariant {
 	plain, extended, numbered := findSegments(list, name)
-	var readings []Reading
+	var readings []ParameterVariant
 	for _, s := range extended {
 		readings = append(readings, joinSegments([]segment{s}))
 	}
@@ -42,7 +40,7 @@ func ParameterReadings(list []Parameter, name string) []Reading {
 		if last := sortSegments(numbered); !slices.Equal(first, last) {
 			readings = append(readings, joinSegments(last))
 		}
-		if consecutive := untilGap(first); len(consecutive) < len(first) {
+		if consecutive := segmentsBeforeGap(first); len(consecutive) < len(first) {
 			readings = append(readings, joinSegments(consecutive))
 		}
 	}
@@ -99,8 +97,8 @@ func sortSegments(list []segment) []segment {
 	return slices.CompactFunc(list, func(a, b segment) bool { return a.number == b.number })
 }
 
-// untilGap returns the sorted segments before the first missing number.
-func untilGap(list []segment) []segment {
+// segmentsBeforeGap returns the sorted segments before the first missing number.
+func segmentsBeforeGap(list []segment) []segment {
 	for i := 1; i < len(list); i++ {
 		if list[i].number != list[i-1].number+1 {
 			return list[:i]
@@ -111,7 +109,7 @@ func untilGap(list []segment) []segment {
 
 // joinSegments decodes and concatenates sorted segments. If the first is extended, it names the charset, as in
 // utf-8'en'a%20b.
-func joinSegments(list []segment) Reading {
+func joinSegments(list []segment) ParameterVariant {
 	var raw, text strings.Builder
 	charset := ""
 	for i, s := range list {
@@ -120,9 +118,9 @@ func joinSegments(list []segment) Reading {
 			if fields := strings.SplitN(s.text, "'", 3); i == 0 && len(fields) == 3 {
 				charset, s.text = fields[0], fields[2]
 			}
-			s.text = encoded.Percent(s.text)
+			s.text = DecodePercent(s.text)
 		}
 		text.WriteString(s.text)
 	}
-	return Reading{Raw: raw.String(), Text: text.String(), Charset: charset}
+	return ParameterVariant{Raw: raw.String(), Text: text.String(), Charset: charset}
 }

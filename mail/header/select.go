@@ -18,9 +18,9 @@ func (f Field) HasAnyName(names []string) bool {
 	return false
 }
 
-// Pattern compiles a regular expression between slashes, such as "/^Received: .*[.]inside[.]example/". It is
+// CompilePattern compiles a regular expression between slashes, such as "/^Received: .*[.]inside[.]example/". It is
 // matched case-insensitively against an unfolded "Name: value". ok is false if text is a plain name instead.
-func Pattern(text string) (p *regexp.Regexp, ok bool, err error) {
+func CompilePattern(text string) (p *regexp.Regexp, ok bool, err error) {
 	if len(text) < 2 || text[0] != '/' || text[len(text)-1] != '/' {
 		return nil, false, nil
 	}
@@ -30,13 +30,13 @@ func Pattern(text string) (p *regexp.Regexp, ok bool, err error) {
 	return p, true, nil
 }
 
-// Select returns a predicate for the fields that match one of the names (see HasAnyName) or patterns (see Pattern).
+// FieldMatcher returns a predicate for the fields that match one of the names (see HasAnyName) or patterns (see CompilePattern).
 // An invalid pattern matches nothing, so callers must validate patterns first.
-func Select(chosen []string) func(Field) bool {
+func FieldMatcher(chosen []string) func(Field) bool {
 	var names []string
 	var patterns []*regexp.Regexp
 	for _, c := range chosen {
-		switch p, ok, _ := Pattern(c); {
+		switch p, ok, _ := CompilePattern(c); {
 		case p != nil:
 			patterns = append(patterns, p)
 		case !ok:

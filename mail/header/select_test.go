@@ -4,7 +4,7 @@ import "testing"
 
 // Fields are selected by name, by name prefix, or by a pattern for the whole field.
 func TestSelect(t *testing.T) {
-	chosen := Select([]string{"Bcc", "X-Spam-*", `/^received: .*[.]inside[.]example/`, `/^subject:.*pills$/`, `/(/`})
+	chosen := FieldMatcher([]string{"Bcc", "X-Spam-*", `/^received: .*[.]inside[.]example/`, `/^subject:.*pills$/`, `/(/`})
 	for field, want := range map[Field]bool{
 		"bcc: a\r\n": true, "X-SPAM-Flag: yes\r\n": true, "X-Spam: yes\r\n": false,
 		"Received: from a\r\n\tby b.Inside.Example\r\n": true, "Received: from b.example\r\n": false,
@@ -14,10 +14,10 @@ func TestSelect(t *testing.T) {
 			t.Errorf("selecting %q = %v, want %v", field, got, want)
 		}
 	}
-	if _, ok, err := Pattern("/(/"); !ok || err == nil {
+	if _, ok, err := CompilePattern("/(/"); !ok || err == nil {
 		t.Error("Pattern() did not report an invalid pattern")
 	}
-	if _, ok, err := Pattern("X-Spam"); ok || err != nil {
+	if _, ok, err := CompilePattern("X-Spam"); ok || err != nil {
 		t.Error("Pattern() treated a plain name as a pattern")
 	}
 }

@@ -23,7 +23,7 @@ func encodeWords(text string, width int) string {
 	}
 	escaped := 0
 	for i := range len(text) {
-		if !plainInWord(text[i]) {
+		if !isLiteralInQWord(text[i]) {
 			escaped++
 		}
 	}
@@ -52,8 +52,8 @@ func encodeWords(text string, width int) string {
 	return b.String()
 }
 
-// plainInWord reports whether c needs no =XX escape in a Q-encoded word of a phrase.
-func plainInWord(c byte) bool {
+// isLiteralInQWord reports whether c needs no =XX escape in a Q-encoded word of a phrase.
+func isLiteralInQWord(c byte) bool {
 	return c == ' ' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || strings.IndexByte("!*+-/", c) >= 0
 }
 
@@ -64,7 +64,7 @@ func wordLength(text string, quoted bool) int {
 	}
 	n := len(text)
 	for i := range len(text) {
-		if !plainInWord(text[i]) {
+		if !isLiteralInQWord(text[i]) {
 			n += 2
 		}
 	}
@@ -81,7 +81,7 @@ func encodeWordText(text string, quoted bool) string {
 		switch c := text[i]; {
 		case c == ' ':
 			b.WriteByte('_')
-		case plainInWord(c):
+		case isLiteralInQWord(c):
 			b.WriteByte(c)
 		default:
 			fmt.Fprintf(&b, "=%02X", c)

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"quorumta/mail/internal/filename"
+	"quorumta/mail/header"
 )
 
 // maxDirectory is how many bytes of an archive's end are retained. The zip directory is stored there, and this
@@ -84,7 +84,7 @@ func (a *archive) addFiles(s *Summary) error {
 			continue
 		}
 		name := strings.ToValidUTF8(f.Name, "?")
-		if err := s.add(Part{Name: name, Extension: filename.Extension(name), Size: int64(min(f.UncompressedSize64, 1<<62))}); err != nil {
+		if err := s.add(Part{Name: name, Extension: header.FileExtension(name), Size: int64(min(f.UncompressedSize64, 1<<62))}); err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"quorumta/mail/internal/filename"
+	"quorumta/mail/header"
 )
 
 // body consumes the content of a part and removes its transfer encoding.
@@ -27,7 +27,7 @@ type body struct {
 
 // newBody returns a body for a part of m whose first entry in the summary has the index part.
 func newBody(m *message, k partInfo, part int) *body {
-	b := &body{summary: m.summary, info: k, part: part, archive: archive{zipName: slices.ContainsFunc(k.names, func(name string) bool { return filename.Extension(name) == "zip" })}}
+	b := &body{summary: m.summary, info: k, part: part, archive: archive{zipName: slices.ContainsFunc(k.names, func(name string) bool { return header.FileExtension(name) == "zip" })}}
 	if k.isMessage() {
 		b.message = newMessage(m.summary, m.depth+len(m.open)+encodedDepth)
 	}

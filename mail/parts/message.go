@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"quorumta/mail/header"
-	"quorumta/mail/internal/filename"
 )
 
 // maxPiece is the size at which an incomplete line is processed. Boundary lines are shorter.
@@ -249,7 +248,7 @@ func (m *message) endHeader(line int64) error {
 		// A mail client that finds no boundary offers the multipart as a file, so its preamble is read as one.
 	}
 	for _, name := range k.names {
-		if err := m.summary.add(Part{Name: name, Extension: filename.Extension(name), Type: k.media}); err != nil {
+		if err := m.summary.add(Part{Name: name, Extension: header.FileExtension(name), Type: k.media}); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // A wrong byte order must not hide an extension that a mail client may display.
 func TestNamesInUTF16KeepTheirExtension(t *testing.T) {
-	for _, r := range []header.Reading{
+	for _, r := range []header.ParameterVariant{
 		{Text: "=?utf-16be?B?YQAuAGUAeABlAA==?="},
 		{Text: "=?utf-16le?B?YQAuAGUAeABlAA==?="},
 		{Text: "=?utf-16?Q?a.exe?="},

@@ -51,16 +51,16 @@ func parseEntity(head []byte) entity {
 	for field := range fields(head) {
 		switch {
 		case hasName(field, "Content-Type") && e.boundary == "":
-			media, parameters := header.Parameters(header.Field(field).Value())
+			media, parameters := header.ParseParameters(header.Field(field).Value())
 			if strings.HasPrefix(media, "multipart/") {
-				e.boundary = strings.TrimRight(header.ParameterOf(parameters, "boundary"), " \t\r\n")
+				e.boundary = strings.TrimRight(header.ParameterValue(parameters, "boundary"), " \t\r\n")
 			}
 			if e.boundary != "" || (e.media == "" && strings.Contains(media, "/")) {
 				e.media = media
-				e.charset = strings.ToLower(header.ParameterOf(parameters, "charset"))
+				e.charset = strings.ToLower(header.ParameterValue(parameters, "charset"))
 			}
 		case hasName(field, "Content-Transfer-Encoding") && e.encoding == "":
-			e.encoding, _ = header.Parameters(header.Field(field).Value())
+			e.encoding, _ = header.ParseParameters(header.Field(field).Value())
 		case hasName(field, "MIME-Version"):
 			e.hasVersion = true
 		case hasName(field, "DKIM-Signature"):

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
 )
 
 // lagGrace is how long a replica that has caught up may lag behind its leader. A burst of mail can make all nodes

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
 )
 
 func TestCatchUp(t *testing.T) {

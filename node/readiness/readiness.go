@@ -17,8 +17,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/system/ctxtime"
-	"quorumta/node/internal/withdrawal"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/intake"
 )
 
@@ -118,7 +117,7 @@ func New(observe func() Observation, meter metric.Meter) (*Monitor, error) {
 func (m *Monitor) Run(ctx context.Context) error {
 	m.running.Store(true)
 	defer m.running.Store(false)
-	for ctxtime.Sleep(ctx, ctxtime.UntilTick(pollInterval)) {
+	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(pollInterval)) {
 		m.Check()
 	}
 	return nil
@@ -135,7 +134,7 @@ func (m *Monitor) Check() *Problem {
 		return outage
 	case errors.Is(o.Queue, intake.ErrDiskFull):
 		return &Problem{DiskFull, o.Queue.Error()}
-	case errors.Is(o.Dependency, withdrawal.ErrOverloaded):
+	case errors.Is(o.Dependency, errOverloaded):
 		return &Problem{Overloaded, o.Dependency.Error()}
 	case slow:
 		return &Problem{SlowDisk, "the disk is slow or has failed"}

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/cluster/survey"
+	"quorumta/admin/api"
+	"quorumta/cluster/health"
 	"quorumta/cluster/wire"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 // awaitInterval is how often a push checks on the members for which it waits.
@@ -20,7 +20,7 @@ const awaitInterval = 100 * time.Millisecond
 // awaitApplied waits until the responsive members run the configuration out.Pushed. A later push ends the wait, and so
 // does applyTimeout without progress. Unless the push is partial, it makes the members replace the edited settings
 // that they have kept.
-func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer, partial bool) {
+func (r *Manager) awaitApplied(ctx context.Context, out *api.PushResponse, partial bool) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	asked := map[string]bool{}
@@ -43,7 +43,7 @@ func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer, partial
 			out.ReplacedBy = new(toAPIPushed(newest))
 			return
 		}
-		if !ctxtime.Sleep(ctx, awaitInterval) {
+		if !timeutil.Sleep(ctx, awaitInterval) {
 			return
 		}
 	}
@@ -51,7 +51,7 @@ func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer, partial
 
 // checkApplied records in n whether the member runs the configuration with this digest, and reports whether it is working
 // on it. asked holds the members that have been told to replace their edited settings.
-func (r *Rollout) checkApplied(ctx context.Context, n *api.PushedNode, digest string, partial bool, asked map[string]bool) (progress bool) {
+func (r *Manager) checkApplied(ctx context.Context, n *api.NodePushResult, digest string, partial bool, asked map[string]bool) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	s, err := methodState.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{})
@@ -76,7 +76,7 @@ func (r *Rollout) checkApplied(ctx context.Context, n *api.PushedNode, digest st
 const downGrace = 2 * time.Second
 
 // untilDown returns a transport whose RPCs fail with wire.ErrUnreachable once the member is known to be down.
-func (r *Rollout) untilDown(send rpc.Transport) rpc.Transport {
+func (r *Manager) untilDown(send rpc.Transport) rpc.Transport {
 	return func(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		var watcher sync.WaitGroup
@@ -95,8 +95,8 @@ func (r *Rollout) untilDown(send rpc.Transport) rpc.Transport {
 }
 
 // awaitDown waits until a member has been down for downGrace, or ctx ends.
-func (r *Rollout) awaitDown(ctx context.Context, name string) {
-	for aliveAt := time.Now(); time.Since(aliveAt) < downGrace && ctxtime.Sleep(ctx, awaitInterval); {
+func (r *Manager) awaitDown(ctx context.Context, name string) {
+	for aliveAt := time.Now(); time.Since(aliveAt) < downGrace && timeutil.Sleep(ctx, awaitInterval); {
 		if !r.isDown(name) {
 			aliveAt = time.Now()
 		}
@@ -104,6 +104,6 @@ func (r *Rollout) awaitDown(ctx context.Context, name string) {
 }
 
 // isDown reports whether a member is known to be down.
-func (r *Rollout) isDown(name string) bool {
-	return slices.ContainsFunc(r.o.Node.Nodes(), func(n survey.Node) bool { return n.Name == name && !n.Alive })
+func (r *Manager) isDown(name string) bool {
+	return slices.ContainsFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return n.Name == name && !n.Alive })
 }

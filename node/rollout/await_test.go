@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/wire"
-	"quorumta/internal/admin/api"
 )
 
 func TestPushWaitsForNodeThatIsStillLoading(t *testing.T) {

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 
+	"quorumta/admin/api"
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/system/rpc"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/rpc"
 )
 
 // While the nodes' files decide what they run, there is nothing to roll back to. A push therefore first stores that
@@ -39,7 +39,7 @@ type (
 
 // baseline is what the nodes run before a push.
 type baseline struct {
-	scope.Part
+	config.Part
 	// runs is the digest of the same configuration on the nodes, which do not name its files.
 	runs string
 	// local is set if it comes from this node, and so has the edits that the node has loaded.
@@ -47,7 +47,7 @@ type baseline struct {
 }
 
 // serveSnapshot implements methodSnapshot.
-func (r *Rollout) serveSnapshot(ctx context.Context, q snapshotRequest) (snapshotResponse, error) {
+func (r *Manager) serveSnapshot(ctx context.Context, q snapshotRequest) (snapshotResponse, error) {
 	if from := rpc.Caller(ctx); r.o.Witness || !r.isFullNode(from) {
 		return snapshotResponse{}, fmt.Errorf("only full nodes exchange files, and %s or %s is none", from, r.o.Node.Name())
 	}
@@ -55,13 +55,13 @@ func (r *Rollout) serveSnapshot(ctx context.Context, q snapshotRequest) (snapsho
 }
 
 // snapshot stores the last accepted files of the running configuration.
-func (r *Rollout) snapshot(q snapshotRequest) (out snapshotResponse, err error) {
+func (r *Manager) snapshot(q snapshotRequest) (out snapshotResponse, err error) {
 	shared, err := r.RunningText()
 	if err != nil {
 		return out, err
 	}
 	own, running := r.loadedParts()
-	text, _ := scope.Merge(own, running, restoredSource)
+	text, _ := config.MergeParts(own, running, restoredSource)
 	accepted := map[string][]byte{}
 	for name, file := range r.findEdits() {
 		if file.settings || filepath.IsAbs(name) {
@@ -75,30 +75,30 @@ func (r *Rollout) snapshot(q snapshotRequest) (out snapshotResponse, err error) 
 	r.mu.Lock()
 	includes := r.loadedFiles.includes
 	r.mu.Unlock()
-	dir, err := fileset.OpenLoaded(r.o.File, text, includes, accepted, q.Overrides)
+	dir, err := store.OpenLoadedDirectory(r.o.File, text, includes, accepted, q.Overrides)
 	if err != nil {
 		return out, err
 	}
 	defer func() { _ = dir.Close() }()
 	id, err := r.files.AddDirectory(dir, q.Key)
 	out.Runs = running.Digest
-	out.Text = []byte(fileset.WithID(string(shared), id))
+	out.Text = []byte(store.WithFileSetID(string(shared), id))
 	return out, err
 }
 
 // findBaseline returns the baseline for a push of next. It has files if next does and a node can supply them.
-func (r *Rollout) findBaseline(ctx context.Context, next scope.Part) (baseline, error) {
-	if next.Files != "" && !r.o.Witness && r.o.Node.Map().Level >= workingCopyLevel {
+func (r *Manager) findBaseline(ctx context.Context, next config.Part) (baseline, error) {
+	if next.Files != "" && !r.o.Witness && r.o.Node.Map().Level >= workingCopyFormatVersion {
 		m, err := r.files.Manifest(next.Files)
 		if err != nil {
 			return baseline{}, err
 		}
-		q := snapshotRequest{Key: m.Key, Overrides: slices.ContainsFunc(m.Files, func(f fileset.File) bool { return f.Overrides })}
+		q := snapshotRequest{Key: m.Key, Overrides: slices.ContainsFunc(m.Files, func(f store.File) bool { return f.Overrides })}
 		if b, err := r.fetchSnapshot(ctx, q); err == nil {
 			return b, nil
 		}
 		if own, err := r.snapshot(q); err == nil {
-			shared, err := scope.ParseCached(r.o.Memo, own.Text)
+			shared, err := config.ParseCached(r.o.Memo, own.Text)
 			return baseline{Part: shared, runs: own.Runs, local: true}, err
 		}
 	}
@@ -106,13 +106,13 @@ func (r *Rollout) findBaseline(ctx context.Context, next scope.Part) (baseline, 
 	if err != nil {
 		return baseline{}, err
 	}
-	shared, err := scope.ParseCached(r.o.Memo, text)
+	shared, err := config.ParseCached(r.o.Memo, text)
 	return baseline{Part: shared, runs: shared.Digest, local: true}, err
 }
 
 // fetchSnapshot returns the running configuration of another full node, and stores its files. It prefers a node
 // without edits.
-func (r *Rollout) fetchSnapshot(ctx context.Context, q snapshotRequest) (baseline, error) {
+func (r *Manager) fetchSnapshot(ctx context.Context, q snapshotRequest) (baseline, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var best snapshotResponse
@@ -131,7 +131,7 @@ func (r *Rollout) fetchSnapshot(ctx context.Context, q snapshotRequest) (baselin
 	if best.Text == nil {
 		return baseline{}, cluster.ErrNoContent
 	}
-	shared, err := scope.ParseCached(r.o.Memo, best.Text)
+	shared, err := config.ParseCached(r.o.Memo, best.Text)
 	if err != nil {
 		return baseline{}, err
 	}
@@ -139,7 +139,7 @@ func (r *Rollout) fetchSnapshot(ctx context.Context, q snapshotRequest) (baselin
 }
 
 // typicalPeers returns the other full nodes that run the configuration which most of them run. This node breaks a tie.
-func (r *Rollout) typicalPeers(ctx context.Context) []string {
+func (r *Manager) typicalPeers(ctx context.Context) []string {
 	byDigest := map[string][]string{}
 	for _, result := range methodState.CallAll(ctx, r.o.Node.Call, r.otherFullNodes(), surveyTimeout, struct{}{}) {
 		if result.Err == nil {
@@ -158,7 +158,7 @@ func (r *Rollout) typicalPeers(ctx context.Context) []string {
 
 // storeBaseline stores the baseline for a push of next if no stored version is in effect, and returns the history on
 // which the push builds. It stores nothing if the push changes nothing.
-func (r *Rollout) storeBaseline(ctx context.Context, h *history, next scope.Part) (*history, baseline, error) {
+func (r *Manager) storeBaseline(ctx context.Context, h *history, next config.Part) (*history, baseline, error) {
 	if r.current(h).Number != 0 {
 		return h, baseline{}, nil
 	}
@@ -186,7 +186,7 @@ func (r *Rollout) storeBaseline(ctx context.Context, h *history, next scope.Part
 }
 
 // exposesSecrets reports whether storing b would give a witness the inline secrets that a push of next keeps from it.
-func (r *Rollout) exposesSecrets(b, next scope.Part) bool {
+func (r *Manager) exposesSecrets(b, next config.Part) bool {
 	if next.Files == "" || b.Files != "" || len(r.fullNodes()) == len(r.o.Node.Nodes()) {
 		return false
 	}
@@ -196,7 +196,7 @@ func (r *Rollout) exposesSecrets(b, next scope.Part) bool {
 
 // irreversible returns those of the edited files that a rollback from next to the configuration previous cannot restore.
 // b is the result of storeBaseline.
-func (r *Rollout) irreversible(ctx context.Context, edited edits, previous control.Item, b baseline, next scope.Part) []string {
+func (r *Manager) irreversible(ctx context.Context, edited edits, previous control.Item, b baseline, next config.Part) []string {
 	if len(edited) == 0 || previous.Number == 0 {
 		return edited.names()
 	}
@@ -206,7 +206,7 @@ func (r *Rollout) irreversible(ctx context.Context, edited edits, previous contr
 	hasFiles := earlier.Files != "" && cmp.Or(err, also) == nil
 	var changed []string
 	if hasFiles {
-		changed = fileset.Changed(before, after)
+		changed = store.ChangedFiles(before, after)
 	}
 	return slices.DeleteFunc(edited.names(), func(name string) bool {
 		return edited[name].settings || (hasFiles && filepath.IsLocal(name) && (!b.local || slices.Contains(changed, name)))

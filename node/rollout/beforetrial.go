@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/internal/system/atomicfile"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/fileutil"
 )
 
 // Before a node writes a configuration on trial to its file, it saves the last confirmed one next to it, in
@@ -31,7 +31,7 @@ var fallbackDigest = regexp.MustCompile(`^#.* ([0-9a-f]{64})\n`)
 // fallback is the content of the fallback file.
 type fallback struct {
 	trialDigest string
-	confirmed   scope.Part
+	confirmed   config.Part
 }
 
 // readFallback returns the fallback of the configuration file at path, or nil if there is none.
@@ -47,30 +47,30 @@ func readFallback(path string) (*fallback, error) {
 	if m == nil {
 		return nil, nil // an administrator's own file
 	}
-	confirmed, err := scope.Parse(text[len(m[0]):])
+	confirmed, err := config.ParseSharedPart(text[len(m[0]):])
 	if err != nil {
 		return nil, fmt.Errorf("%s is damaged (%w); delete it", path+FallbackSuffix, err)
 	}
 	return &fallback{string(m[1]), confirmed}, nil
 }
 
-// BeforeTrial returns the last confirmed configuration if text, the content of the file at path, is on trial, and
+// LastConfirmedIfOnTrial returns the last confirmed configuration if text, the content of the file at path, is on trial, and
 // otherwise nil. It changes nothing.
-func BeforeTrial(path string, text []byte) ([]byte, error) {
+func LastConfirmedIfOnTrial(path string, text []byte) ([]byte, error) {
 	f, err := readFallback(path)
 	if f == nil {
 		return nil, err
 	}
-	node, shared, err := scope.SplitFile(path, text)
+	node, shared, err := config.SplitFile(path, text)
 	if err != nil || shared.Digest != f.trialDigest {
 		return nil, nil // an administrator has edited the file; loading it reports any error
 	}
-	text, _ = scope.Merge(node, f.confirmed, fallbackProvenance)
+	text, _ = config.MergeParts(node, f.confirmed, fallbackProvenance)
 	return text, nil
 }
 
 // saveFallback writes the fallback file for a trial.
-func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
+func (r *Manager) saveFallback(ctx context.Context, t *trial) error {
 	confirmed, err := r.loadComplete(ctx, t.item)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
 	if own, err := os.ReadFile(r.o.File + FallbackSuffix); err == nil && !fallbackDigest.Match(own) {
 		return fmt.Errorf("cannot save the last confirmed configuration because %s exists; rename that file", r.o.File+FallbackSuffix)
 	}
-	if err := workingcopy.WriteLike(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), confirmed.Text...)); err != nil {
+	if err := store.WriteWithPermissionsOf(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), confirmed.Text...)); err != nil {
 		return fmt.Errorf("cannot save the last confirmed configuration: %w", err)
 	}
 	r.trialNumber, r.trialConfirmed = t.pushed.Number, confirmed.Text
@@ -86,17 +86,17 @@ func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
 }
 
 // removeFallback deletes the fallback file.
-func (r *Rollout) removeFallback() error {
+func (r *Manager) removeFallback() error {
 	if err := os.Remove(r.o.File + FallbackSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	r.trialNumber, r.trialConfirmed = 0, nil
-	return atomicfile.SyncDir(filepath.Dir(r.o.File))
+	return fileutil.SyncDir(filepath.Dir(r.o.File))
 }
 
 // leaveTrial returns to the configuration in the fallback file, if there is one. It keeps a manually edited
 // file unless that is rejected. The fallback file is deleted last, so that the steps are repeated after a crash.
-func (r *Rollout) leaveTrial(ctx context.Context) error {
+func (r *Manager) leaveTrial(ctx context.Context) error {
 	f, err := readFallback(r.o.File)
 	if f == nil {
 		return err
@@ -110,7 +110,7 @@ func (r *Rollout) leaveTrial(ctx context.Context) error {
 	if shared.Digest != f.trialDigest && shared.Digest != f.confirmed.Digest {
 		return r.removeFallback()
 	}
-	if err := r.installLocked(ctx, workingcopy.Version{Shared: f.confirmed, Source: fallbackProvenance, Applied: f.trialDigest}); err != nil {
+	if err := r.installLocked(ctx, store.InstallOptions{Shared: f.confirmed, Source: fallbackProvenance, Applied: f.trialDigest}); err != nil {
 		return fmt.Errorf("cannot restore the last confirmed configuration: %w", err)
 	}
 	if shared.Digest != f.confirmed.Digest {

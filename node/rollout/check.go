@@ -10,18 +10,17 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/internal/system/atomicfile"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/fileutil"
 )
 
 // checkLocally stores the files of a shared configuration, and validates it merged with this node's own settings.
-func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkResponse, err error) {
+func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkResponse, err error) {
 	if err := r.refuseInFileMode(); err != nil {
 		return out, err
 	}
-	shared, err := scope.ParseCached(r.o.Memo, c.Text)
+	shared, err := config.ParseCached(r.o.Memo, c.Text)
 	if err == nil {
 		err = r.fetchFiles(ctx, shared.Files)
 	}
@@ -30,16 +29,16 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	node, current, err := scope.Read(r.o.File)
+	node, current, err := config.ReadParts(r.o.File)
 	if c.Author != r.o.Node.Name() {
 		node, current, err = r.readAccepted()
 	}
 	if err != nil {
 		return out, fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
-	text, first := scope.Merge(node, shared, "the configuration that is being validated")
+	text, first := config.MergeParts(node, shared, "the configuration that is being validated")
 	path := r.pushedPath()
-	err = workingcopy.WriteLike(r.o.File, path, text)
+	err = store.WriteWithPermissionsOf(r.o.File, path, text)
 	if err == nil {
 		err = checkReplaceable(r.o.File)
 	}
@@ -71,11 +70,11 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 }
 
 // pushedPath returns the path of the temporary merged file that is being validated.
-func (r *Rollout) pushedPath() string { return config.CandidatePath(r.o.File) }
+func (r *Manager) pushedPath() string { return config.CandidatePath(r.o.File) }
 
 // checkReplaceable returns an error if no file can be created next to path, after following symlinks.
 func checkReplaceable(path string) error {
-	f, err := os.CreateTemp(filepath.Dir(atomicfile.Resolve(path)), ".pushed")
+	f, err := os.CreateTemp(filepath.Dir(fileutil.ResolveSymlinks(path)), ".pushed")
 	if err != nil {
 		return err
 	}
@@ -84,7 +83,7 @@ func checkReplaceable(path string) error {
 
 // remapPositions rewrites positions in the merged file at path to positions in the node's own file or in the
 // pushed text, which starts at line first.
-func remapPositions(line, path, file string, first int, node scope.Part) string {
+func remapPositions(line, path, file string, first int, node config.Part) string {
 	place := regexp.MustCompile(regexp.QuoteMeta(path) + `(?::(\d+)(?::(\d+))?)?`)
 	return place.ReplaceAllStringFunc(line, func(found string) string {
 		m := place.FindStringSubmatch(found)

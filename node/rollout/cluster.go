@@ -8,13 +8,13 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
-	"quorumta/cluster/survey"
+	"quorumta/cluster/health"
 	"quorumta/cluster/wire"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/system/rpc"
+	"quorumta/config"
+	"quorumta/internal/rpc"
 )
 
-// Cluster is the part of *cluster.Node that a Rollout uses.
+// Cluster is the part of *cluster.Node that a Manager uses.
 type Cluster interface {
 	Map() control.Map
 	MapChanged() <-chan struct{}
@@ -22,7 +22,7 @@ type Cluster interface {
 	Content(ctx context.Context, x control.Item) ([]byte, error)
 
 	Name() string
-	Nodes() []survey.Node
+	Nodes() []health.NodeStatus
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
 	Handle(method string, h wire.Handler)
 
@@ -34,7 +34,7 @@ type Cluster interface {
 const (
 	methodCheck    rpc.Method[checkRequest, checkResponse]       = "configuration.check"
 	methodState    rpc.Method[struct{}, stateResponse]           = "configuration.state"
-	methodCounts   rpc.Method[uint64, outcomes]                  = "configuration.counts"
+	methodCounts   rpc.Method[uint64, outcomeCounts]             = "configuration.counts"
 	methodMap      rpc.Method[struct{}, mapVersion]              = "cluster.map" // served by package cluster
 	methodVersion  rpc.Method[struct{}, mapVersion]              = "configuration.version"
 	methodReapply  rpc.Method[struct{}, struct{}]                = "configuration.reapply"
@@ -57,7 +57,7 @@ type mapVersion struct {
 
 // serveVersion returns the version of the cluster map if this node is the control group's active leader, whose
 // map includes every committed change.
-func (r *Rollout) serveVersion(context.Context, struct{}) (mapVersion, error) {
+func (r *Manager) serveVersion(context.Context, struct{}) (mapVersion, error) {
 	if _, ok := r.o.Node.Term(controlGroup); !ok {
 		return mapVersion{}, group.ErrNotLeader
 	}
@@ -76,7 +76,7 @@ func (noQuorumError) Error() string {
 func (noQuorumError) Unwrap() error { return group.ErrNotLeader }
 
 // SyncMap waits until this node's cluster map includes every change that was committed before the call.
-func (r *Rollout) SyncMap(ctx context.Context) error {
+func (r *Manager) SyncMap(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for version := uint64(0); ; {
@@ -97,7 +97,7 @@ func (r *Rollout) SyncMap(ctx context.Context) error {
 }
 
 // leaderVersion returns the map version of the control group's leader, or 0 if it is unavailable.
-func (r *Rollout) leaderVersion(ctx context.Context) uint64 {
+func (r *Manager) leaderVersion(ctx context.Context) uint64 {
 	leader := r.o.Node.Leader(controlGroup)
 	if leader == "" {
 		return 0
@@ -115,7 +115,7 @@ func (r *Rollout) leaderVersion(ctx context.Context) uint64 {
 }
 
 // storeConfig stores text as the configuration x, which follows the one with the number before.
-func (r *Rollout) storeConfig(ctx context.Context, x control.Item, text []byte, before uint64) error {
+func (r *Manager) storeConfig(ctx context.Context, x control.Item, text []byte, before uint64) error {
 	content, err := compress(text)
 	if err != nil {
 		return err
@@ -124,19 +124,19 @@ func (r *Rollout) storeConfig(ctx context.Context, x control.Item, text []byte, 
 }
 
 // loadItem returns the configuration that is the content of x.
-func (r *Rollout) loadItem(ctx context.Context, x control.Item) (scope.Part, error) {
+func (r *Manager) loadItem(ctx context.Context, x control.Item) (config.Part, error) {
 	content, err := r.o.Node.Content(ctx, x)
 	if err == nil {
 		content, err = decompress(content)
 	}
 	if err != nil {
-		return scope.Part{}, err
+		return config.Part{}, err
 	}
-	return scope.ParseCached(r.o.Memo, content)
+	return config.ParseCached(r.o.Memo, content)
 }
 
 // textOf returns the text of the configuration x or, if its number is 0, of the one that this node runs.
-func (r *Rollout) textOf(ctx context.Context, x control.Item) ([]byte, error) {
+func (r *Manager) textOf(ctx context.Context, x control.Item) ([]byte, error) {
 	if x.Number == 0 {
 		return r.RunningText()
 	}

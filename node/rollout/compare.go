@@ -8,24 +8,22 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/node/rules"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/node/compile"
 )
 
 // splitPushed splits the text of a push into its node-specific and its shared part, and rejects a text that
 // must not be pushed.
-func splitPushed(text []byte) (node, shared scope.Part, err error) {
-	if node, shared, err = scope.Split(text); err != nil {
+func splitPushed(text []byte) (node, shared config.Part, err error) {
+	if node, shared, err = config.SplitText(text); err != nil {
 		return node, shared, err
 	}
 	if len(shared.Text) == 0 {
 		return node, shared, errors.New("nothing to push: the file contains no cluster-wide settings, such as policy or routers")
 	}
-	return node, shared, rules.RejectRedacted(shared.Text)
+	return node, shared, compile.RejectRedacted(shared.Text)
 }
 
 // pushKind describes how a file is pushed.
@@ -37,29 +35,29 @@ type pushKind struct {
 }
 
 // omissions returns notes that name the changes that pushing a file with these parts would not put into effect.
-func (r *Rollout) omissions(node, shared scope.Part, kind pushKind) (caveats []string, err error) {
+func (r *Manager) omissions(node, shared config.Part, kind pushKind) (caveats []string, err error) {
 	local, err := r.ignoredSettings(node)
 	if err != nil {
 		return nil, err
 	}
 	next, _ := r.inspect(shared) // validation reports the error
-	local = slices.DeleteFunc(local, func(s rules.Setting) bool { return next != nil && next.Shares(s.Section()) })
+	local = slices.DeleteFunc(local, func(s compile.Setting) bool { return next != nil && next.Shares(s.Section()) })
 	switch {
 	case len(local) == 0, kind.reloads && len(r.fullNodes()) == 1: // no node misses a setting
 	case kind.reloads:
 		caveats = append(caveats, fmt.Sprintf("These settings are node-specific, so they change only on %s: %s. The key \"shared\" can make listeners, web, api and certificates cluster-wide.",
-			r.o.Node.Name(), strings.Join(rules.Places(local), ", ")))
+			r.o.Node.Name(), strings.Join(compile.Places(local), ", ")))
 	default:
 		caveats = append(caveats, fmt.Sprintf("A push leaves out these node-specific settings, which differ from those that %s runs: %s. To change them, edit each node's own file and reload or restart it.",
-			r.o.Node.Name(), strings.Join(rules.Places(local), ", ")))
+			r.o.Node.Name(), strings.Join(compile.Places(local), ", ")))
 	}
 	caveats = slices.Concat(caveats, r.droppedFiles(shared), r.unknownNodes(next))
 	running, err := r.RunningText()
 	if err != nil {
 		return append(caveats, "Some changes may need a restart; see quorumta cluster status."), nil
 	}
-	changed, _, err := rules.Changes(running, shared.Text)
-	needsNoRestart := func(s rules.Setting) bool {
+	changed, _, err := compile.Changes(running, shared.Text)
+	needsNoRestart := func(s compile.Setting) bool {
 		return r.o.Reloadable(s.Key) || config.Schema().Find(s.Key) == nil // validation reports an unknown key
 	}
 	if changed = slices.DeleteFunc(changed, needsNoRestart); len(changed) > 0 {
@@ -67,14 +65,14 @@ func (r *Rollout) omissions(node, shared scope.Part, kind pushKind) (caveats []s
 		if kind.trial {
 			note += ", and not while the push is unconfirmed"
 		}
-		caveats = append(caveats, note+": "+strings.Join(rules.Places(changed), ", ")+".")
+		caveats = append(caveats, note+": "+strings.Join(compile.Places(changed), ", ")+".")
 	}
 	return caveats, err
 }
 
 // Show returns a stored configuration with its secrets hidden. Number 0 means the newest or, if the node's file
 // decides, the one that this node runs.
-func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfiguration, error) {
+func (r *Manager) Show(ctx context.Context, number uint64) (*api.ShownConfiguration, error) {
 	result, text, err := r.show(ctx, number)
 	if err == nil {
 		result.Files, err = r.fileNames(ctx, text)
@@ -83,7 +81,7 @@ func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfigurat
 }
 
 // show is like Show, and also returns the text with its secrets.
-func (r *Rollout) show(ctx context.Context, number uint64) (*api.ShownConfiguration, []byte, error) {
+func (r *Manager) show(ctx context.Context, number uint64) (*api.ShownConfiguration, []byte, error) {
 	h := r.history()
 	x, err := h.find(number)
 	if number == 0 {
@@ -95,7 +93,7 @@ func (r *Rollout) show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	if err != nil {
 		return nil, nil, err
 	}
-	redacted, err := rules.Conceal(text)
+	redacted, err := compile.Conceal(text)
 	result := &api.ShownConfiguration{Text: string(redacted)}
 	if x.Number != 0 {
 		result.Pushed = toAPIPushed(x)
@@ -103,12 +101,12 @@ func (r *Rollout) show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	return result, text, err
 }
 
-// newName is the default label of the new configuration in a diff.
-const newName = "new configuration"
+// newConfigLabel is the default label of the new configuration in a diff.
+const newConfigLabel = "new configuration"
 
 // Diff compares the text of a configuration with the one that Show selects.
-func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.ConfigurationDiff, error) {
-	node, shared, err := scope.Split([]byte(q.Text))
+func (r *Manager) Diff(ctx context.Context, q api.DiffRequest) (*api.ConfigurationDiff, error) {
+	node, shared, err := config.SplitText([]byte(q.Text))
 	if err != nil {
 		return nil, err
 	}
@@ -122,16 +120,16 @@ func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 		return nil, err
 	}
 	if files != "" && shared.Files != "" { // the ID says nothing more
-		text = []byte(fileset.WithID(string(text), shared.Files))
+		text = []byte(store.WithFileSetID(string(text), shared.Files))
 	}
-	if out.Diff, err = rules.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newName), text, shared.Text); err != nil {
+	if out.Diff, err = compile.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newConfigLabel), text, shared.Text); err != nil {
 		return nil, err
 	}
 	out.Diff += files
 	if out.Notes, err = r.omissions(node, shared, pushKind{}); err != nil {
 		return nil, err
 	}
-	if err := rules.RejectRedacted(shared.Text); err != nil {
+	if err := compile.RejectRedacted(shared.Text); err != nil {
 		out.Notes = append(out.Notes, "A push would be rejected: "+err.Error()+".")
 	}
 	return out, nil
@@ -140,13 +138,13 @@ func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 // Comparison holds the running configuration and another one, both with this node's own settings.
 type Comparison struct {
 	Running, Other *config.File
-	// Changes holds both results of rules.Changes.
-	Changes []rules.Setting
+	// Changes holds both results of compile.Changes.
+	Changes []compile.Setting
 }
 
 // Compare loads the running configuration and the one whose shared part is in text, without writing anything.
 // Errors locate positions in text as pushed:LINE:COLUMN.
-func (r *Rollout) Compare(text []byte) (*Comparison, error) {
+func (r *Manager) Compare(text []byte) (*Comparison, error) {
 	running, err := r.RunningText()
 	if err != nil {
 		return nil, err
@@ -155,7 +153,7 @@ func (r *Rollout) Compare(text []byte) (*Comparison, error) {
 }
 
 // compare implements Compare. running is the shared part of the configuration in effect.
-func (r *Rollout) compare(running, text []byte) (c *Comparison, err error) {
+func (r *Manager) compare(running, text []byte) (c *Comparison, err error) {
 	c = &Comparison{}
 	var before, after []byte
 	if c.Running, before, err = r.load(running); err != nil {
@@ -167,14 +165,14 @@ func (r *Rollout) compare(running, text []byte) (c *Comparison, err error) {
 	if after, err = r.markChangedFiles(after, c.Running, c.Other); err != nil {
 		return nil, err
 	}
-	changed, affected, err := rules.Changes(before, after)
+	changed, affected, err := compile.Changes(before, after)
 	c.Changes = append(changed, affected...)
 	return c, err
 }
 
 // Describe returns the diff from the running configuration to text, and notes on the changes that a push of
 // text would not put into effect. It fails if text cannot be pushed.
-func (r *Rollout) Describe(text []byte) (diff string, caveats []string, err error) {
+func (r *Manager) Describe(text []byte) (diff string, caveats []string, err error) {
 	node, shared, err := splitPushed(text)
 	if err != nil {
 		return "", nil, err
@@ -183,7 +181,7 @@ func (r *Rollout) Describe(text []byte) (diff string, caveats []string, err erro
 	if err != nil {
 		return "", nil, err
 	}
-	if diff, err = rules.Diff(api.Pushed{}.DiffName(), newName, running, shared.Text); err != nil {
+	if diff, err = compile.Diff(api.StoredConfiguration{}.DiffName(), newConfigLabel, running, shared.Text); err != nil {
 		return "", nil, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
@@ -197,12 +195,12 @@ func (r *Rollout) Describe(text []byte) (diff string, caveats []string, err erro
 }
 
 // load loads the shared part of text together with this node's own settings, and also returns their merged text.
-func (r *Rollout) load(text []byte) (*config.File, []byte, error) {
-	shared, err := scope.ParseCached(r.o.Memo, text)
+func (r *Manager) load(text []byte) (*config.File, []byte, error) {
+	shared, err := config.ParseCached(r.o.Memo, text)
 	if err != nil {
 		return nil, nil, err
 	}
-	merged, first := scope.Merge(r.ownSettings(), shared, "the configuration that is being compared")
+	merged, first := config.MergeParts(r.ownSettings(), shared, "the configuration that is being compared")
 	f, err := config.LoadText(merged, r.pushedPath(), config.Options{Node: r.o.Node.Name(), Memo: r.o.Memo})
 	if err != nil {
 		return nil, nil, errors.New(remapPositions(err.Error(), r.pushedPath(), r.o.File, first, r.ownSettings()))
@@ -212,12 +210,12 @@ func (r *Rollout) load(text []byte) (*config.File, []byte, error) {
 
 // LoadEarlier loads a stored configuration with this node's own settings. Number 0 means the copy of the file
 // that a push replaced.
-func (r *Rollout) LoadEarlier(ctx context.Context, number uint64) (*config.File, error) {
+func (r *Manager) LoadEarlier(ctx context.Context, number uint64) (*config.File, error) {
 	x, err := r.history().find(number)
-	var shared scope.Part
+	var shared config.Part
 	switch {
 	case number == 0:
-		_, shared, err = scope.Read(r.o.File + workingcopy.PreviousSuffix)
+		_, shared, err = config.ReadParts(r.o.File + store.PreviousSuffix)
 	case err == nil:
 		shared, err = r.loadItem(ctx, x)
 	}

@@ -11,13 +11,13 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/admin/rejectlog"
-	"quorumta/internal/security/login"
-	"quorumta/internal/system/panics"
+	"quorumta/admin/api"
+	"quorumta/admin/rejectlog"
+	"quorumta/internal/goroutine"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/security/login"
 )
 
 // Failure rate monitoring while a configuration is unconfirmed.
@@ -25,25 +25,25 @@ import (
 const (
 	// maxSuspects limits the failures of each kind that wait to be attributed.
 	maxSuspects = 1024
-	// margin is how far a failure rate may exceed the predicted one.
-	margin = 0.1
+	// failureRateMargin is how far a failure rate may exceed the predicted one.
+	failureRateMargin = 0.1
 	// minFailures is the number of failures needed for a rollback. They must also exceed the allowed rate by
 	// minDeviations standard deviations.
 	minFailures   = 10
 	minDeviations = 3
 	// Counts cover the last minute, in buckets.
-	steps = 6
-	step  = 10 * time.Second
+	bucketCount = 6
+	bucketWidth = 10 * time.Second
 )
 
 // maxFailureRate returns the rate at which a push is rolled back. Whatever the prediction, it never allows
 // losing more than half of the mail that previously got through.
 func maxFailureRate(before, predicted float64) float64 {
-	return math.Round(1000*min(predicted+margin, (1+before)/2)) / 1000
+	return math.Round(1000*min(predicted+failureRateMargin, (1+before)/2)) / 1000
 }
 
-// outcomes counts accepted and rejected recipients, and the results of first delivery attempts.
-type outcomes struct {
+// outcomeCounts counts accepted and rejected recipients, and the results of first delivery attempts.
+type outcomeCounts struct {
 	Taken       int `json:"taken"`
 	Refused     int `json:"refused"`
 	Delivered   int `json:"delivered"`
@@ -55,13 +55,13 @@ type outcomes struct {
 }
 
 // add adds more to o.
-func (o *outcomes) add(more outcomes) {
+func (o *outcomeCounts) add(more outcomeCounts) {
 	o.Taken, o.Refused, o.Logins = o.Taken+more.Taken, o.Refused+more.Refused, o.Logins+more.Logins
 	o.Delivered, o.Undelivered = o.Delivered+more.Delivered, o.Undelivered+more.Undelivered
 }
 
 // exceededLimit describes the failure rate that significantly exceeds its limit, or returns "".
-func (o outcomes) exceededLimit(limits api.Shares) string {
+func (o outcomeCounts) exceededLimit(limits api.FailureRatios) string {
 	exceeds := func(bad, good int, share float64) bool {
 		all := float64(bad + good)
 		return bad >= minFailures && float64(bad) > all*share+minDeviations*math.Sqrt(all*share*(1-share))
@@ -76,7 +76,7 @@ func (o outcomes) exceededLimit(limits api.Shares) string {
 }
 
 // describeRejections says how many logins failed and how many recipients were rejected.
-func (o outcomes) describeRejections() string {
+func (o outcomeCounts) describeRejections() string {
 	rejected := o.Refused - o.Logins
 	text := fmt.Sprintf("%d of %d recipients were rejected", rejected, rejected+o.Taken)
 	if o.Logins == 0 {
@@ -89,14 +89,14 @@ func (o outcomes) describeRejections() string {
 	return fmt.Sprintf("%s, a failure rate of %.0f%%", logins, 100*float64(o.Refused)/float64(o.Refused+o.Taken))
 }
 
-// counts holds this node's recent outcomes while it runs a configuration on trial.
-type counts struct {
+// trialCounter holds this node's recent outcomes while it runs a configuration on trial.
+type trialCounter struct {
 	// current is nil while nothing is counted.
 	current atomic.Pointer[trialMonitor]
 }
 
 // stop ends the counting, and waits for its goroutines.
-func (c *counts) stop() {
+func (c *trialCounter) stop() {
 	if m := c.current.Swap(nil); m != nil {
 		m.cancel()
 		m.workers.Wait()
@@ -105,16 +105,16 @@ func (c *counts) stop() {
 
 // recent returns the outcomes of the last minute under the given configuration. A host that refuses the session or
 // is unreachable is tried with only a few messages, so those that wait for it count as deferred.
-func (c *counts) recent(_ context.Context, number uint64) (outcomes, error) {
-	sum := outcomes{Attributed: true}
+func (c *trialCounter) recent(_ context.Context, number uint64) (outcomeCounts, error) {
+	sum := outcomeCounts{Attributed: true}
 	m := c.current.Load()
 	if m == nil || m.number != number {
 		return sum, nil
 	}
 	m.mu.Lock()
 	for _, x := range m.last {
-		if time.Now().UnixNano()/int64(step)-x.step < steps {
-			sum.add(x.outcomes)
+		if time.Now().UnixNano()/int64(bucketWidth)-x.step < bucketCount {
+			sum.add(x.outcomeCounts)
 		}
 	}
 	hosts, newHosts := slices.Clone(m.failedHosts), slices.Clone(m.newHosts)
@@ -138,9 +138,9 @@ type Attribution interface {
 	Close()
 }
 
-// suspect is a failure that the configuration on trial may have caused.
-type suspect struct {
-	outcomes
+// suspectFailure is a failure that the configuration on trial may have caused.
+type suspectFailure struct {
+	outcomeCounts
 	caused func(context.Context, Attribution) bool
 }
 
@@ -153,7 +153,7 @@ type trialMonitor struct {
 	blocked, unreachable func(hosts []string, since time.Time) int
 	// Each kind of failure has its own queue and worker, so that slow checks do not delay the others. A failure
 	// that finds its queue full is not counted.
-	rejections, logins, deliveries chan suspect
+	rejections, logins, deliveries chan suspectFailure
 	cancel                         context.CancelFunc
 	workers                        sync.WaitGroup
 
@@ -161,20 +161,20 @@ type trialMonitor struct {
 	// failedHosts holds up to maxSuspects hosts at which the configuration has caused a failure. newHosts holds
 	// those of them to which the last confirmed configuration would not have sent the mail.
 	failedHosts, newHosts []string
-	last                  [steps]struct {
+	last                  [bucketCount]struct {
 		step int64
-		outcomes
+		outcomeCounts
 	}
 }
 
 // add adds more to the current time bucket.
-func (m *trialMonitor) add(more outcomes) {
-	now := time.Now().UnixNano() / int64(step)
+func (m *trialMonitor) add(more outcomeCounts) {
+	now := time.Now().UnixNano() / int64(bucketWidth)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	x := &m.last[now%steps]
+	x := &m.last[now%bucketCount]
 	if x.step != now {
-		x.step, x.outcomes = now, outcomes{}
+		x.step, x.outcomeCounts = now, outcomeCounts{}
 	}
 	x.add(more)
 }
@@ -188,8 +188,8 @@ func (m *trialMonitor) addHost(list *[]string, host string) {
 	}
 }
 
-// offer queues a failure for attribution, without blocking.
-func offer(queue chan<- suspect, s suspect) {
+// enqueueSuspect queues a failure for attribution, without blocking.
+func enqueueSuspect(queue chan<- suspectFailure, s suspectFailure) {
 	select {
 	case queue <- s:
 	default:
@@ -197,7 +197,7 @@ func offer(queue chan<- suspect, s suspect) {
 }
 
 // monitor starts or continues counting for the trial in h if wanted is set, and stops it otherwise.
-func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
+func (r *Manager) monitor(ctx context.Context, h *history, wanted bool) {
 	if m := r.counts.current.Load(); wanted && m != nil && m.number == h.newest.Number {
 		return
 	}
@@ -206,7 +206,7 @@ func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
 	}
 	m := &trialMonitor{
 		number: h.newest.Number, since: time.Unix(h.trial.Since, 0), blocked: r.o.Blocked, unreachable: r.o.Unreachable,
-		rejections: make(chan suspect, maxSuspects), logins: make(chan suspect, maxSuspects), deliveries: make(chan suspect, maxSuspects),
+		rejections: make(chan suspectFailure, maxSuspects), logins: make(chan suspectFailure, maxSuspects), deliveries: make(chan suspectFailure, maxSuspects),
 	}
 	ctx, m.cancel = context.WithCancel(ctx)
 	good := r.trialConfirmed
@@ -215,7 +215,7 @@ func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
 }
 
 // attributeFailures counts the queued failures that the configuration on trial has caused, until ctx ends.
-func (r *Rollout) attributeFailures(ctx context.Context, m *trialMonitor, good []byte) {
+func (r *Manager) attributeFailures(ctx context.Context, m *trialMonitor, good []byte) {
 	var a Attribution
 	open := sync.OnceFunc(func() { // only when needed, since it loads the tables of both configurations
 		var err error
@@ -224,14 +224,14 @@ func (r *Rollout) attributeFailures(ctx context.Context, m *trialMonitor, good [
 		}
 	})
 	var all sync.WaitGroup
-	for _, queue := range []chan suspect{m.rejections, m.logins, m.deliveries} {
+	for _, queue := range []chan suspectFailure{m.rejections, m.logins, m.deliveries} {
 		all.Go(func() {
 			for {
 				select {
 				case s := <-queue:
-					_ = panics.Try(r.o.Log, "configuration trial", func() {
+					_ = goroutine.CatchPanic(r.o.Log, "configuration trial", func() {
 						if open(); a != nil && s.caused(ctx, a) {
-							m.add(s.outcomes)
+							m.add(s.outcomeCounts)
 						}
 					})
 				case <-ctx.Done():
@@ -246,18 +246,18 @@ func (r *Rollout) attributeFailures(ctx context.Context, m *trialMonitor, good [
 }
 
 // Rejected reports a rejection. It does not block.
-func (r *Rollout) Rejected(x rejectlog.Refusal) {
+func (r *Manager) Rejected(x rejectlog.Refusal) {
 	if m := r.counts.current.Load(); m != nil && x.Inputs != "" {
 		one := x // allocated only during a trial
 		one.At, one.Node, one.Count = r.o.Now(), r.o.Node.Name(), 1
-		offer(m.rejections, suspect{outcomes{Refused: 1}, func(ctx context.Context, a Attribution) bool { return a.CausedRejection(ctx, &one) }})
+		enqueueSuspect(m.rejections, suspectFailure{outcomeCounts{Refused: 1}, func(ctx context.Context, a Attribution) bool { return a.CausedRejection(ctx, &one) }})
 	}
 }
 
 // LoginFailed reports credentials that the named backends did not accept. It does not block.
-func (r *Rollout) LoginFailed(backends []string, attempt login.Attempt) {
+func (r *Manager) LoginFailed(backends []string, attempt login.Attempt) {
 	if m := r.counts.current.Load(); m != nil {
-		offer(m.logins, suspect{outcomes{Refused: 1, Logins: 1}, func(ctx context.Context, a Attribution) bool {
+		enqueueSuspect(m.logins, suspectFailure{outcomeCounts{Refused: 1, Logins: 1}, func(ctx context.Context, a Attribution) bool {
 			return a.CausedLoginFailure(ctx, backends, attempt)
 		}})
 	}
@@ -265,12 +265,12 @@ func (r *Rollout) LoginFailed(backends []string, attempt login.Attempt) {
 
 // Folded counts this node's accepted recipients and first attempts among the records of an applied entry. It
 // does not block.
-func (r *Rollout) Folded(records []state.Record) {
+func (r *Manager) Folded(records []state.Record) {
 	m := r.counts.current.Load()
 	if m == nil {
 		return
 	}
-	var more outcomes
+	var more outcomeCounts
 	name := r.o.Node.Name()
 	for i := range records {
 		id, e := records[i].ID, records[i].Event
@@ -280,10 +280,10 @@ func (r *Rollout) Folded(records []state.Record) {
 		if a, ok := e.(*event.Accepted); ok && a.Submitter.Node == name && a.Client.Listener != "" {
 			more.Taken += len(a.Envelope.Recipients)
 		} else if at := event.AttemptOf(e); at != nil && at.Node == name {
-			delivered, undelivered := event.FirstAttempt(e)
+			delivered, undelivered := event.CountFirstAttempt(e)
 			if more.Delivered += delivered; undelivered > 0 {
 				router, transport, host := at.Router, at.Transport, at.Host
-				offer(m.deliveries, suspect{outcomes{Undelivered: undelivered}, func(ctx context.Context, a Attribution) bool {
+				enqueueSuspect(m.deliveries, suspectFailure{outcomeCounts{Undelivered: undelivered}, func(ctx context.Context, a Attribution) bool {
 					if !a.CausedDeliveryFailure(ctx, id, router, transport) {
 						return false
 					}
@@ -301,7 +301,7 @@ func (r *Rollout) Folded(records []state.Record) {
 
 // clusterOutcomes sums the recent outcomes of all nodes that respond in time. It ignores older versions, which
 // decide on a rollback by their own counts.
-func (r *Rollout) clusterOutcomes(ctx context.Context, number uint64) (sum outcomes) {
+func (r *Manager) clusterOutcomes(ctx context.Context, number uint64) (sum outcomeCounts) {
 	var nodes []string
 	for _, n := range r.o.Node.Nodes() {
 		if n.Alive {

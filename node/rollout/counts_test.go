@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
 )
 
 func TestFailureRatesTriggerRollback(t *testing.T) {
@@ -19,8 +19,8 @@ func TestFailureRatesTriggerRollback(t *testing.T) {
 		{0.9, 0.9, 20, 0, false}, {0.9, 0.9, 920, 80, false}, // most mail already failed before
 	} {
 		share := maxFailureRate(x.before, x.predicted)
-		refused := outcomes{Refused: x.bad, Taken: x.good}.exceededLimit(api.Shares{Refused: share})
-		deferred := outcomes{Undelivered: x.bad, Delivered: x.good}.exceededLimit(api.Shares{Undelivered: share})
+		refused := outcomeCounts{Refused: x.bad, Taken: x.good}.exceededLimit(api.FailureRatios{Refused: share})
+		deferred := outcomeCounts{Undelivered: x.bad, Delivered: x.good}.exceededLimit(api.FailureRatios{Undelivered: share})
 		if strings.Contains(refused, "rejected") != x.back || strings.Contains(deferred, "deferred") != x.back {
 			t.Errorf("exceededLimit for %+v = %q, %q; want a reason only if back is set", x, refused, deferred)
 		}
@@ -28,14 +28,14 @@ func TestFailureRatesTriggerRollback(t *testing.T) {
 }
 
 func TestRollbackReasonNamesLogins(t *testing.T) {
-	for want, o := range map[string]outcomes{
+	for want, o := range map[string]outcomeCounts{
 		"12 of 15 recipients were rejected, above":                                     {Refused: 12, Taken: 3},
 		"12 logins failed, a failure rate of 80%, above":                               {Refused: 12, Logins: 12, Taken: 3},
 		"1 login failed and 11 of 14 recipients were rejected, a failure rate of 80%,": {Refused: 12, Logins: 1, Taken: 3},
 	} {
-		var sum outcomes
+		var sum outcomeCounts
 		sum.add(o)
-		if got := sum.exceededLimit(api.Shares{Refused: margin}); !strings.HasPrefix(got, want) {
+		if got := sum.exceededLimit(api.FailureRatios{Refused: failureRateMargin}); !strings.HasPrefix(got, want) {
 			t.Errorf("reason for %+v = %q, want %q", o, got, want)
 		}
 	}

@@ -9,34 +9,33 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/diagnostic"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/node/internal/gate"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/config/strict"
+	"quorumta/node/reload"
 )
 
 // gatedNode implements Gate with the real validation.
 type gatedNode struct {
-	*gate.Gate
+	*reload.Validator
 	n *fakeNode
 }
 
 func (g gatedNode) Load(_ context.Context, text []byte) error {
 	g.n.step()
-	err := g.Reload(gate.Pushed, text, g.n.install)
+	err := g.Reload(reload.TriggerPush, text, g.n.install)
 	if err == nil {
 		g.n.Runs(g.n.installed.Load().Digest(), nil)
 	}
 	return err
 }
 
-// buildMinimal is a gate.Options.Build for configurations that are too small for a real node.
-func buildMinimal(text []byte, path string, o config.Options) (*config.File, gate.Findings, error) {
+// buildMinimal is a reload.Options.Build for configurations that are too small for a real node.
+func buildMinimal(text []byte, path string, o config.Options) (*config.File, reload.Findings, error) {
 	f, err := config.Decode(text, path, o)
 	if err != nil {
-		return nil, gate.Findings{}, err
+		return nil, reload.Findings{}, err
 	}
 	if f.Node == "" {
 		err = errors.New("the node has no name")
@@ -45,9 +44,9 @@ func buildMinimal(text []byte, path string, o config.Options) (*config.File, gat
 		_, failure := os.ReadFile(l.File)
 		err = errors.Join(err, failure)
 	}
-	var found gate.Findings
+	var found reload.Findings
 	if key, _ := os.ReadFile(f.TLS.Key); len(key) > 0 {
-		found.Fatal = diagnostic.Faults{{Message: "the key is invalid"}}
+		found.Fatal = strict.ConfigErrors{{Message: "the key is invalid"}}
 	}
 	return f, found, err
 }
@@ -60,8 +59,8 @@ func (n *fakeNode) ownText() string {
 	return nodeText(n.name) + "data: .\ntls: {key: mx.key}\n"
 }
 
-func (n *fakeNode) newGate() *gate.Gate {
-	return gate.New(gate.Options{Path: n.file, Build: buildMinimal, BeforeTrial: func(text []byte) ([]byte, error) { return BeforeTrial(n.file, text) }})
+func (n *fakeNode) newGate() *reload.Validator {
+	return reload.NewValidator(reload.Options{Path: n.file, Build: buildMinimal, BeforeTrial: func(text []byte) ([]byte, error) { return LastConfirmedIfOnTrial(n.file, text) }})
 }
 
 // install records that the node runs f.
@@ -82,7 +81,7 @@ const damageMark = "damaged"
 // isDamaged reports whether a file of n is in one of the states that damage leaves.
 func (n *fakeNode) isDamaged(name string) bool {
 	text, err := os.ReadFile(n.path(name))
-	return n.c.gated && (name == "aliases" || name == fileset.MainFile) && (err != nil || len(text) == 0 || strings.Contains(string(text), damageMark))
+	return n.c.gated && (name == "aliases" || name == store.MainFile) && (err != nil || len(text) == 0 || strings.Contains(string(text), damageMark))
 }
 
 // disturb sometimes damages or repairs a node's files, and sometimes restarts a node.
@@ -96,7 +95,7 @@ func (s *scenario) disturb() {
 	}
 	switch s.random.IntN(8) {
 	case 0, 1:
-		s.damage(n, fileset.MainFile)
+		s.damage(n, store.MainFile)
 	case 2, 3:
 		s.damage(n, "aliases")
 	case 4:
@@ -156,7 +155,7 @@ func (s *scenario) discard(n *fakeNode) {
 		s.expect(err, true)
 	} else {
 		n.crash()
-		_, err := workingcopy.Open(n.file, fileset.NewStore(config.PushedFilesDir(n.file))).DiscardOffline()
+		_, err := store.OpenWorkingCopy(n.file, store.NewFileSets(config.PushedFilesDir(n.file))).DiscardOffline()
 		s.expect(err, true)
 		s.restart(n)
 	}
@@ -166,7 +165,7 @@ func (s *scenario) discard(n *fakeNode) {
 }
 
 // statusOf returns the status of a node's gate once it is current.
-func (s *scenario) statusOf(n *fakeNode) gate.Status {
+func (s *scenario) statusOf(n *fakeNode) reload.Status {
 	s.settle()
 	for n.gate.Status().Unchecked {
 		s.settle()
@@ -180,9 +179,9 @@ func (s *scenario) checkDamage(n *fakeNode) {
 	if _, err := os.Lstat(n.file); err == nil {
 		s.expect(status.StartError, true)
 	}
-	for _, name := range []string{fileset.MainFile, "aliases"} {
+	for _, name := range []string{store.MainFile, "aliases"} {
 		damaged := n.isDamaged(name) && (name != "aliases" || filesOf(s.model.current()) != nil)
-		if reported := slices.ContainsFunc(status.Rejected, func(x gate.Rejection) bool { return x.Path == n.path(name) }); reported != damaged {
+		if reported := slices.ContainsFunc(status.Rejected, func(x reload.Rejection) bool { return x.Path == n.path(name) }); reported != damaged {
 			s.t.Fatalf("%s on %s: damaged = %v, but the node reports %+v after %q", name, n.name, damaged, status, s.steps)
 		}
 		if !damaged || name != "aliases" {

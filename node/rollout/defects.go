@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
 )
 
 const (
@@ -50,9 +50,9 @@ func (d Defects) limited(relocate func(string) string) Defects {
 	return out
 }
 
-// judgeDefects adds the defects that no member has accepted to the result of validation. byNode has the same indexes as
+// reportNewDefects adds the defects that no member has accepted to the result of validation. byNode has the same indexes as
 // out.Nodes. A defect has the same text for all nodes, so that a client can print it once.
-func judgeDefects(q *api.PushRequest, byNode []Defects, out *api.PushAnswer) {
+func reportNewDefects(q *api.PushRequest, byNode []Defects, out *api.PushResponse) {
 	known := map[string]bool{}
 	for _, d := range byNode {
 		for _, key := range d.Known {
@@ -75,7 +75,7 @@ func judgeDefects(q *api.PushRequest, byNode []Defects, out *api.PushAnswer) {
 			}
 		}
 		for _, text := range abbreviateDefects(refused) {
-			refuse(&out.Nodes[i], []string{text}, q.Force)
+			addForceReasons(&out.Nodes[i], []string{text}, q.Force)
 		}
 		for _, text := range abbreviateDefects(useless) {
 			if !slices.Contains(out.UselessLines, text) {

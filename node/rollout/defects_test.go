@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
 )
 
 func TestPushIsRefusedForDefectsThatNoMemberHas(t *testing.T) {
@@ -28,10 +28,10 @@ func TestPushIsRefusedForDefectsThatNoMemberHas(t *testing.T) {
 		"line of one file": {api.PushRequest{Partial: true}, []Defects{line, line}, "[] [] [line]", false},
 		"forced file":      {api.PushRequest{Partial: true, Force: true}, []Defects{line, line}, "[line] [line] []", false},
 	} {
-		out := &api.PushAnswer{Nodes: make([]api.PushedNode, 2)}
-		judgeDefects(&c.q, c.byNode, out)
+		out := &api.PushResponse{Nodes: make([]api.NodePushResult, 2)}
+		reportNewDefects(&c.q, c.byNode, out)
 		got := fmt.Sprint(out.Nodes[0].Output, out.Nodes[1].Output, out.UselessLines)
-		if invalid := slices.ContainsFunc(out.Nodes, func(n api.PushedNode) bool { return n.Invalid }); got != c.want || invalid != c.invalid {
+		if invalid := slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid }); got != c.want || invalid != c.invalid {
 			t.Errorf("%s: got %s, invalid: %v; want %s, %v", name, got, invalid, c.want, c.invalid)
 		}
 	}

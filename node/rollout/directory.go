@@ -5,24 +5,23 @@ import (
 	"errors"
 	"fmt"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
+	"quorumta/config"
+	"quorumta/config/store"
 )
 
-// workingCopyLevel is the first format version in which nodes unpack a configuration's files into their directories.
+// workingCopyFormatVersion is the first format version in which nodes unpack a configuration's files into their directories.
 // An older binary would ignore edits of those files.
-const workingCopyLevel = 12
+const workingCopyFormatVersion = 12
 
 // unpacks reports whether the node's directory is a working copy, or is to become one.
-func (r *Rollout) unpacks() bool {
-	return !r.o.Witness && (r.o.Node.Map().Level >= workingCopyLevel || r.directory.State() != nil)
+func (r *Manager) unpacks() bool {
+	return !r.o.Witness && (r.o.Node.Map().Level >= workingCopyFormatVersion || r.directory.State() != nil)
 }
 
 // installLocked switches the node to a version whose files it has stored. The caller holds r.writing.
-func (r *Rollout) installLocked(ctx context.Context, v workingcopy.Version) error {
+func (r *Manager) installLocked(ctx context.Context, v store.InstallOptions) error {
 	r.switching.Store(true)
 	defer r.switching.Store(false)
 	v.SettingsOnly = !r.unpacks()
@@ -39,12 +38,12 @@ func (r *Rollout) installLocked(ctx context.Context, v workingcopy.Version) erro
 }
 
 // isUnfinished reports whether the running configuration still has to be unpacked.
-func (r *Rollout) isUnfinished() bool {
-	return r.mode() != ByFiles && r.unpacks() && r.directory.Unfinished(r.runningFiles())
+func (r *Manager) isUnfinished() bool {
+	return r.mode() != ModeFiles && r.unpacks() && r.directory.Unfinished(r.runningFiles())
 }
 
 // resumeSwitch unpacks the running configuration if a crash, a join or an earlier release has left that undone.
-func (r *Rollout) resumeSwitch(ctx context.Context) error {
+func (r *Manager) resumeSwitch(ctx context.Context) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	if !r.isUnfinished() {
@@ -59,17 +58,17 @@ func (r *Rollout) resumeSwitch(ctx context.Context) error {
 
 // discardEdits returns this node's directory to the version that it has applied last. Without a version, it undoes
 // only the rejected edits.
-func (r *Rollout) discardEdits(ctx context.Context) (*api.PushAnswer, error) {
+func (r *Manager) discardEdits(ctx context.Context) (*api.PushResponse, error) {
 	restored, err := r.discardRejected(ctx)
 	if err != nil {
 		return nil, err
 	}
-	node := api.PushedNode{Name: r.o.Node.Name(), Active: true}
+	node := api.NodePushResult{Name: r.o.Node.Name(), Active: true}
 	last := r.lastApplied()
 	x, err := r.history().find(last.Number)
 	if err != nil || last.Number == 0 {
 		if restored {
-			return &api.PushAnswer{Nodes: []api.PushedNode{node}}, nil
+			return &api.PushResponse{Nodes: []api.NodePushResult{node}}, nil
 		}
 		return nil, errors.New("this node has no stored configuration to return to; undo the edits by hand, or share them with quorumta apply")
 	}
@@ -84,14 +83,14 @@ func (r *Rollout) discardEdits(ctx context.Context) (*api.PushAnswer, error) {
 		return nil, errConcurrentPush
 	}
 	unchanged := !restored && len(r.Edits().Unapplied()) == 0 && r.runningDigest() == shared.Digest && !r.fileDiffersFromRunning()
-	if err := r.installLocked(ctx, workingcopy.Version{Shared: shared, Source: provenance(x), Applied: last.Digest, Discard: true, Own: own}); err != nil {
+	if err := r.installLocked(ctx, store.InstallOptions{Shared: shared, Source: provenance(x), Applied: last.Digest, Discard: true, Own: own}); err != nil {
 		return nil, err
 	}
-	return &api.PushAnswer{Pushed: toAPIPushed(x), Unchanged: unchanged, Nodes: []api.PushedNode{node}}, nil
+	return &api.PushResponse{Pushed: toAPIPushed(x), Unchanged: unchanged, Nodes: []api.NodePushResult{node}}, nil
 }
 
 // loadComplete returns the configuration x, after storing its files.
-func (r *Rollout) loadComplete(ctx context.Context, x control.Item) (scope.Part, error) {
+func (r *Manager) loadComplete(ctx context.Context, x control.Item) (config.Part, error) {
 	shared, err := r.loadItem(ctx, x)
 	if err != nil {
 		return shared, err
@@ -100,15 +99,15 @@ func (r *Rollout) loadComplete(ctx context.Context, x control.Item) (scope.Part,
 }
 
 // inspect decodes a shared part with this node's own settings. Its paths lead to the version's stored files.
-func (r *Rollout) inspect(shared scope.Part) (*config.File, error) {
-	text, _ := scope.Merge(r.ownSettings(), shared, "the configuration that is being compared")
-	return config.Inspect(text, r.pushedPath(), r.o.Node.Name())
+func (r *Manager) inspect(shared config.Part) (*config.File, error) {
+	text, _ := config.MergeParts(r.ownSettings(), shared, "the configuration that is being compared")
+	return config.DecodeLeniently(text, r.pushedPath(), r.o.Node.Name())
 }
 
 // Edits compares the node's directory with the version that it has applied.
-func (r *Rollout) Edits() workingcopy.Report { return r.directory.Report() }
+func (r *Manager) Edits() store.EditReport { return r.directory.Report() }
 
 // FilesDiffer reports whether the node's keys and tables differ from those of the version that it should run.
-func (r *Rollout) FilesDiffer() bool {
+func (r *Manager) FilesDiffer() bool {
 	return r.Prescribed() && (r.isUnfinished() || len(r.Edits().Edited) > 0)
 }

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config/fileset"
+	"quorumta/admin/api"
+	"quorumta/config/store"
 )
 
 // editMark starts the text that an edit appends to a file.
@@ -88,7 +88,7 @@ func (s *scenario) checkEdits(n *fakeNode) {
 			s.t.Fatalf("%s has %q in %s, want %q; it reports %+v after %q", n.name, files[name], name, want, status, s.steps)
 		}
 	}
-	saved := fmt.Sprint(readTree(filepath.Join(filepath.Dir(n.file), fileset.SavedEditsDir)))
+	saved := fmt.Sprint(readTree(filepath.Join(filepath.Dir(n.file), store.SavedEditsDir)))
 	for _, e := range s.edits {
 		isSaved := strings.Contains(saved, e.text) && len(status.SavedEdits) > 0
 		if e.node == n && !isSaved && !strings.Contains(files[e.file], e.text) {
@@ -108,7 +108,7 @@ func TestUpgradeReplacesStaleFiles(t *testing.T) {
 			c.mu.Unlock()
 			c.settle()
 		}
-		setLevel(filesLevel)
+		setLevel(filesFormatVersion)
 		n := c.nodes[0]
 		dir := filepath.Dir(n.file)
 		_, err := n.Push(t.Context(), api.PushRequest{Text: n.prepare(1), By: "ann"})
@@ -118,7 +118,7 @@ func TestUpgradeReplacesStaleFiles(t *testing.T) {
 		if got := n.Own().Ignored; len(got) != 1 || !strings.HasPrefix(got[0], "aliases is ignored") {
 			t.Errorf("before the upgrade, the node reports %q", got)
 		}
-		setLevel(workingCopyLevel)
+		setLevel(workingCopyFormatVersion)
 		files := readTree(dir)
 		if got := n.Own(); files["aliases"] != filesOf(1)["aliases"] || len(got.SavedEdits) != 1 || files[got.SavedEdits[0]] != "stale" {
 			t.Errorf("after the upgrade, the node reports %+v and has %q", got, files)

@@ -8,8 +8,8 @@ import (
 	"io"
 	"strings"
 
-	"quorumta/internal/config/scope"
-	"quorumta/internal/system/filestamp"
+	"quorumta/config"
+	"quorumta/internal/fileutil"
 )
 
 // maxTextBytes limits the size of a decompressed configuration.
@@ -46,13 +46,13 @@ func sanitizeWord(name string) string {
 
 // fileStamp caches the digest of the configuration file until the file changes.
 type fileStamp struct {
-	stamp  filestamp.Stamp
+	stamp  fileutil.Stamp
 	digest string
 }
 
 // fileDiffersFromRunning reports whether the file's shared part differs from the running configuration.
-func (r *Rollout) fileDiffersFromRunning() bool {
-	stamp, err := filestamp.Stat(r.o.File)
+func (r *Manager) fileDiffersFromRunning() bool {
+	stamp, err := fileutil.ReadStamp(r.o.File)
 	if err != nil {
 		return false // a reload reports this error
 	}
@@ -60,7 +60,7 @@ func (r *Rollout) fileDiffersFromRunning() bool {
 	seen, runs := r.file, r.running.Digest
 	r.mu.Unlock()
 	if seen.digest == "" || seen.stamp != stamp {
-		_, shared, err := scope.Read(r.o.File)
+		_, shared, err := config.ReadParts(r.o.File)
 		if err != nil {
 			return true
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestFileIDsOfDroppedConfigurationsAreEvicted(t *testing.T) {
-	r := &Rollout{}
+	r := &Manager{}
 	for number := range uint64(10) {
 		r.filesOfItems.Store(number, fmt.Sprint(number))
 	}

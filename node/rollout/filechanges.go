@@ -10,14 +10,13 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
+	"quorumta/config"
+	"quorumta/config/store"
 )
 
 // fileNames returns the paths of the files of the configuration with this text. A witness does not know them.
-func (r *Rollout) fileNames(ctx context.Context, text []byte) (names []string, err error) {
-	shared, err := scope.ParseCached(r.o.Memo, text)
+func (r *Manager) fileNames(ctx context.Context, text []byte) (names []string, err error) {
+	shared, err := config.ParseCached(r.o.Memo, text)
 	if err != nil || r.o.Witness || r.fetchFiles(ctx, shared.Files) != nil {
 		return nil, nil // the settings can still be shown
 	}
@@ -32,8 +31,8 @@ func (r *Rollout) fileNames(ctx context.Context, text []byte) (names []string, e
 }
 
 // diffFiles describes how the files of after differ from those of the configuration with the text before.
-func (r *Rollout) diffFiles(ctx context.Context, before []byte, after scope.Part) (string, error) {
-	old, err := scope.ParseCached(r.o.Memo, before)
+func (r *Manager) diffFiles(ctx context.Context, before []byte, after config.Part) (string, error) {
+	old, err := config.ParseCached(r.o.Memo, before)
 	if err != nil || old.Files == after.Files {
 		return "", err
 	}
@@ -47,7 +46,7 @@ func (r *Rollout) diffFiles(ctx context.Context, before []byte, after scope.Part
 }
 
 // droppedFiles returns notes about the pushed files that a push of shared would remove, or replace by local ones.
-func (r *Rollout) droppedFiles(shared scope.Part) (caveats []string) {
+func (r *Manager) droppedFiles(shared config.Part) (caveats []string) {
 	running := r.runningFiles()
 	if running != "" && shared.Files == "" {
 		return []string{"The running configuration was pushed with its files. With this one, each node uses its own files instead; push a directory to keep distributing them."}
@@ -69,7 +68,7 @@ func (r *Rollout) droppedFiles(shared scope.Part) (caveats []string) {
 
 // markChangedFiles returns text, the configuration other, with the values altered that name a file whose content
 // differs in running. Comparing the texts then finds the settings that depend on these files.
-func (r *Rollout) markChangedFiles(text []byte, running, other *config.File) ([]byte, error) {
+func (r *Manager) markChangedFiles(text []byte, running, other *config.File) ([]byte, error) {
 	if running.PushedFiles == other.PushedFiles || r.o.Witness {
 		return text, nil
 	}
@@ -79,7 +78,7 @@ func (r *Rollout) markChangedFiles(text []byte, running, other *config.File) ([]
 	if err := errors.Join(err, also, yaml.Unmarshal(text, &root)); err != nil {
 		return nil, err
 	}
-	changed, keys := fileset.Changed(before, after), map[string]bool{}
+	changed, keys := store.ChangedFiles(before, after), map[string]bool{}
 	for _, n := range other.Needs() {
 		if n.Pushable() && slices.ContainsFunc(changed, n.Covers) {
 			keys[n.Key] = true

@@ -8,17 +8,15 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/cluster/health"
 	"quorumta/cluster/store/backup"
-	"quorumta/cluster/survey"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/internal/system/errmark"
-	"quorumta/internal/system/rpc"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/errutil"
+	"quorumta/internal/rpc"
 )
 
 // The files of a directory are uploaded to one full node, and the configuration's text names them by their ID.
@@ -26,24 +24,24 @@ import (
 // Witnesses store only the text.
 
 const (
-	// filesLevel is the first format version in which all members understand pushed files.
-	filesLevel = 11
-	// upkeepInterval is how often a node repairs and prunes its pushed files.
-	upkeepInterval = time.Minute
+	// filesFormatVersion is the first format version in which all members understand pushed files.
+	filesFormatVersion = 11
+	// fileMaintenanceInterval is how often a node repairs and prunes its pushed files.
+	fileMaintenanceInterval = time.Minute
 )
 
 // fullNodes returns the members that are not witnesses.
-func (r *Rollout) fullNodes() []survey.Node {
-	return slices.DeleteFunc(r.o.Node.Nodes(), func(n survey.Node) bool { return n.Witness })
+func (r *Manager) fullNodes() []health.NodeStatus {
+	return slices.DeleteFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return n.Witness })
 }
 
 // isFullNode reports whether the named node is a member and not a witness.
-func (r *Rollout) isFullNode(name string) bool {
-	return slices.ContainsFunc(r.fullNodes(), func(n survey.Node) bool { return n.Name == name })
+func (r *Manager) isFullNode(name string) bool {
+	return slices.ContainsFunc(r.fullNodes(), func(n health.NodeStatus) bool { return n.Name == name })
 }
 
-// serveFiles implements fileset.Method.
-func (r *Rollout) serveFiles(ctx context.Context, request fileset.Request) (rpc.Raw, error) {
+// serveFiles implements store.MethodFetchFile.
+func (r *Manager) serveFiles(ctx context.Context, request store.FetchRequest) (rpc.Raw, error) {
 	if from := rpc.Caller(ctx); !r.isFullNode(from) {
 		return nil, fmt.Errorf("%s is not a full member of the cluster, so it cannot fetch pushed files", from)
 	}
@@ -51,11 +49,11 @@ func (r *Rollout) serveFiles(ctx context.Context, request fileset.Request) (rpc.
 }
 
 // fetchFiles makes a full node store the files with this ID, which may be "".
-func (r *Rollout) fetchFiles(ctx context.Context, id string) error {
+func (r *Manager) fetchFiles(ctx context.Context, id string) error {
 	if r.o.Witness {
 		return nil
 	}
-	peers := fileset.Peers{Call: r.o.Node.Call}
+	peers := store.Peers{Call: r.o.Node.Call}
 	for _, n := range r.fullNodes() {
 		responds := n.Alive || n.Name == rpc.Caller(ctx) // a caller that has just started may not have reported yet
 		if responds && n.Name != r.o.Node.Name() {
@@ -63,14 +61,14 @@ func (r *Rollout) fetchFiles(ctx context.Context, id string) error {
 		}
 	}
 	err := r.files.Fetch(ctx, id, peers)
-	if errors.Is(err, fileset.ErrIncomplete) {
-		return errmark.With(err, cluster.ErrNoContent)
+	if errors.Is(err, store.ErrIncomplete) {
+		return errutil.Mark(err, cluster.ErrNoContent)
 	}
 	return err
 }
 
 // VerifyFiles returns an error unless the node has exactly the stored files that f reads.
-func (r *Rollout) VerifyFiles(f *config.File) error {
+func (r *Manager) VerifyFiles(f *config.File) error {
 	if r.o.Witness {
 		return nil
 	}
@@ -78,15 +76,15 @@ func (r *Rollout) VerifyFiles(f *config.File) error {
 }
 
 // requireFilesLevel returns an error while some members may not understand pushed files.
-func (r *Rollout) requireFilesLevel() error {
-	if r.o.Node.Map().Level < filesLevel {
-		return fmt.Errorf("pushing a directory requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or name a single file", filesLevel)
+func (r *Manager) requireFilesLevel() error {
+	if r.o.Node.Map().Level < filesFormatVersion {
+		return fmt.Errorf("pushing a directory requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or name a single file", filesFormatVersion)
 	}
 	return nil
 }
 
 // Stage begins an upload of files.
-func (r *Rollout) Stage(q api.StageRequest) (*api.Staged, error) {
+func (r *Manager) Stage(q api.StageRequest) (*api.StageResponse, error) {
 	if r.o.Witness {
 		return nil, fmt.Errorf("%s is a witness, which never receives keys or tables; run the command on a full node", r.o.Node.Name())
 	}
@@ -94,13 +92,13 @@ func (r *Rollout) Stage(q api.StageRequest) (*api.Staged, error) {
 		return nil, err
 	}
 	if q.Manifest == nil {
-		return &api.Staged{Key: r.files.Key(r.runningFiles())}, nil
+		return &api.StageResponse{Key: r.files.Key(r.runningFiles())}, nil
 	}
-	m, err := fileset.Parse(q.Manifest)
+	m, err := store.ParseManifest(q.Manifest)
 	if err != nil {
 		return nil, err
 	}
-	own, err := config.Inspect(r.ownSettings().Text, r.o.File, r.o.Node.Name())
+	own, err := config.DecodeLeniently(r.ownSettings().Text, r.o.File, r.o.Node.Name())
 	if err == nil {
 		err = m.RejectKeysOf(own)
 	}
@@ -108,26 +106,26 @@ func (r *Rollout) Stage(q api.StageRequest) (*api.Staged, error) {
 		return nil, err
 	}
 	missing, err := r.files.Begin(m)
-	return &api.Staged{Missing: missing}, err
+	return &api.StageResponse{Missing: missing}, err
 }
 
 // Upload stores a part of a staged file.
-func (r *Rollout) Upload(q api.UploadRequest) error {
+func (r *Manager) Upload(q api.UploadRequest) error {
 	return r.files.Write(q.ID, q.File, q.Offset, q.Data)
 }
 
 // runningFiles returns the ID of the files that the node runs with, or "".
-func (r *Rollout) runningFiles() string {
+func (r *Manager) runningFiles() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.running.Files
 }
 
 // admitFiles returns an error if shared must not be sent to the members.
-func (r *Rollout) admitFiles(shared scope.Part) error {
-	f, err := config.Inspect(shared.Text, r.pushedPath(), "")
-	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().Level < workingCopyLevel {
-		return fmt.Errorf("the key \"shared\" requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish", workingCopyLevel)
+func (r *Manager) admitFiles(shared config.Part) error {
+	f, err := config.DecodeLeniently(shared.Text, r.pushedPath(), "")
+	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().Level < workingCopyFormatVersion {
+		return fmt.Errorf("the key \"shared\" requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish", workingCopyFormatVersion)
 	}
 	if shared.Files == "" {
 		return nil
@@ -135,12 +133,12 @@ func (r *Rollout) admitFiles(shared scope.Part) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.requireFilesLevel(), fileset.RejectInlineSecrets(f))
+	return errors.Join(r.requireFilesLevel(), store.RejectInlineSecrets(f))
 }
 
 // requireStored returns an error unless a majority of the full nodes has stored the files of shared. A node does
 // so before it validates a configuration.
-func (r *Rollout) requireStored(shared scope.Part, checked []api.PushedNode) error {
+func (r *Manager) requireStored(shared config.Part, checked []api.NodePushResult) error {
 	stored, full := 0, len(r.fullNodes())
 	for _, n := range checked {
 		if !n.Down && !n.Invalid && r.isFullNode(n.Name) {
@@ -155,7 +153,7 @@ func (r *Rollout) requireStored(shared scope.Part, checked []api.PushedNode) err
 
 // referencedFiles returns the IDs of the files of all configurations in h, starting with those that the cluster
 // runs or would roll back to. essential is the number of these.
-func (r *Rollout) referencedFiles(ctx context.Context, h *history) (ids []string, essential int, err error) {
+func (r *Manager) referencedFiles(ctx context.Context, h *history) (ids []string, essential int, err error) {
 	items := []control.Item{h.newest}
 	if h.onTrial() {
 		items = append(items, h.trial.item)
@@ -193,7 +191,7 @@ func (r *Rollout) referencedFiles(ctx context.Context, h *history) (ids []string
 
 // BackUpFiles returns the files of the stored configurations, or nil if there are none. It leaves out those of an
 // earlier configuration that no reachable node has.
-func (r *Rollout) BackUpFiles(ctx context.Context) (backup.Source, error) {
+func (r *Manager) BackUpFiles(ctx context.Context) (backup.Source, error) {
 	ids, essential, err := r.referencedFiles(ctx, r.history())
 	if err != nil || len(ids) == 0 {
 		return nil, err
@@ -216,9 +214,9 @@ func (r *Rollout) BackUpFiles(ctx context.Context) (backup.Source, error) {
 }
 
 // keepFiles runs the upkeep of a full node's files after each push and at intervals, until ctx ends.
-func (r *Rollout) keepFiles(ctx context.Context) {
+func (r *Manager) keepFiles(ctx context.Context) {
 	done, logged := uint64(0), ""
-	tick := time.NewTicker(upkeepInterval)
+	tick := time.NewTicker(fileMaintenanceInterval)
 	defer tick.Stop()
 	for !r.o.Witness && ctx.Err() == nil {
 		changed := r.o.Node.MapChanged()
@@ -240,9 +238,9 @@ func (r *Rollout) keepFiles(ctx context.Context) {
 
 // upkeep fetches or repairs the files of all retained configurations, so that a rollback works after any number
 // of nodes has been replaced, and prunes the others.
-func (r *Rollout) upkeep(ctx context.Context) error {
+func (r *Manager) upkeep(ctx context.Context) error {
 	dir := config.PushedFilesDir(r.o.File)
-	if _, err := os.Stat(dir); err != nil && (r.history().newest.Number == 0 || r.mode() == ByFiles) {
+	if _, err := os.Stat(dir); err != nil && (r.history().newest.Number == 0 || r.mode() == ModeFiles) {
 		return nil
 	}
 	for r.syncMap(ctx) != nil { // an outdated map may lack a push that counts on this node's copy
@@ -268,8 +266,8 @@ func (r *Rollout) upkeep(ctx context.Context) error {
 		r.summarize(ctx, h, x)
 	}
 	ids = append(ids, r.directory.Sets()...)
-	for _, suffix := range []string{"", workingcopy.PreviousSuffix, FallbackSuffix} {
-		_, shared, err := scope.Read(r.o.File + suffix)
+	for _, suffix := range []string{"", store.PreviousSuffix, FallbackSuffix} {
+		_, shared, err := config.ReadParts(r.o.File + suffix)
 		if err != nil && suffix == "" {
 			return errors.Join(errs...) // the file is being edited
 		}

@@ -15,11 +15,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
+	"quorumta/config"
+	"quorumta/config/store"
 )
 
 // filesOf returns the files of the configuration with the number c. Two of three configurations have files, and
@@ -37,10 +36,10 @@ func (n *fakeNode) prepare(c int) string {
 	if files == nil {
 		return sharedText(c)
 	}
-	m := &fileset.Manifest{Key: make([]byte, 32)}
+	m := &store.Manifest{Key: make([]byte, 32)}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		sum, _ := m.Sum(strings.NewReader(files[name]))
-		m.Files = append(m.Files, fileset.File{Path: name, Size: int64(len(files[name])), Sum: sum, Secret: strings.HasSuffix(name, ".key")})
+		m.Files = append(m.Files, store.File{Path: name, Size: int64(len(files[name])), Sum: sum, Secret: strings.HasSuffix(name, ".key")})
 	}
 	staged, err := n.Stage(api.StageRequest{Manifest: m.Encode()})
 	for i := 0; err == nil && i < len(staged.Missing); i++ {
@@ -122,7 +121,7 @@ func TestFilesNeedAMajorityOfFullNodes(t *testing.T) {
 		second.start()
 		first.mustPush(first.prepare(1), 0)
 		expectRuns(t, 1, c.nodes...)
-		if text, err := fileset.Method.Call(t.Context(), witness.Call, first.name, fileset.Request{ID: first.runningFiles()}); err == nil {
+		if text, err := store.MethodFetchFile.Call(t.Context(), witness.Call, first.name, store.FetchRequest{ID: first.runningFiles()}); err == nil {
 			t.Errorf("a witness fetched %s", text)
 		}
 		if _, err := witness.Stage(api.StageRequest{}); err == nil {
@@ -190,7 +189,7 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		n, late := c.nodes[0], c.nodes[2]
 		late.crash()
 		for i := range retainedConfigs + 3 {
-			shared, err := scope.Parse([]byte(n.prepare(3*i + 1)))
+			shared, err := config.ParseSharedPart([]byte(n.prepare(3*i + 1)))
 			x := control.Item{Name: configItem, Label: shared.Digest, By: "ann"}
 			if err := errors.Join(err, n.storeConfig(t.Context(), x, shared.Text, n.history().newest.Number)); err != nil {
 				t.Fatal(err)
@@ -204,7 +203,7 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(fileset.Grace + 2*upkeepInterval)
+		time.Sleep(store.PruneGrace + 2*fileMaintenanceInterval)
 		synctest.Wait()
 		want := late.storedVersions()
 		if got := n.storedVersions(); len(want) != 4*retainedConfigs || !maps.Equal(got, want) {
@@ -219,7 +218,7 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		if size, _ := archive.Size(); err != nil || size != int64(stream.Len()) {
 			t.Fatalf("the archive has %d of %d bytes: %v", stream.Len(), size, err)
 		}
-		if err := fileset.NewStore(restored).Unpack(&stream); err != nil || !maps.Equal(readTree(restored), want) {
+		if err := store.NewFileSets(restored).Unpack(&stream); err != nil || !maps.Equal(readTree(restored), want) {
 			t.Errorf("Unpack() = %v with %d files, want those of the nodes", err, len(readTree(restored)))
 		}
 	})
@@ -231,7 +230,7 @@ func TestFilesAreRefusedBeforeTheUpgradeIsFinished(t *testing.T) {
 		n := c.nodes[0]
 		text := n.prepare(1)
 		c.mu.Lock()
-		n.m.Level = filesLevel - 1
+		n.m.Level = filesFormatVersion - 1
 		c.mu.Unlock()
 		if _, err := n.Push(t.Context(), api.PushRequest{Text: text}); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
 			t.Errorf("Push() = %v, want advice to finish the upgrade", err)
@@ -246,7 +245,7 @@ func TestChangedFilesMarkTheirSettings(t *testing.T) {
 		const settings = "routers: [{name: a, redirect: {files: [aliases]}}]\ndkim: [{name: d, key: '\"dkim/\" + from.domain + \".key\"'}]\n"
 		load := func(c int) (*config.File, []byte) {
 			text := []byte(n.prepare(c) + settings)
-			f, err := config.Inspect(text, n.file, "")
+			f, err := config.DecodeLeniently(text, n.file, "")
 			if err != nil {
 				t.Fatal(err)
 			}

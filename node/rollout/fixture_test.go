@@ -17,17 +17,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
-	"quorumta/cluster/survey"
+	"quorumta/cluster/health"
 	"quorumta/cluster/wire"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/system/rpc"
-	"quorumta/node/internal/gate"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/rpc"
+	"quorumta/node/reload"
 )
 
 // fakeCluster runs Rollouts with real files on a real cluster map, without Raft. It needs a synctest bubble.
@@ -47,7 +46,7 @@ type fakeCluster struct {
 
 // fakeNode implements Cluster for one member.
 type fakeNode struct {
-	*Rollout
+	*Manager
 	c          *fakeCluster
 	name, file string
 	// stop is nil while the node is down. m is its copy of the map, which survives a crash.
@@ -69,7 +68,7 @@ type fakeNode struct {
 	// mode holds the node's Mode, or nothing.
 	mode atomic.Value
 	// gate is set in a gated cluster, and installed is the configuration that it has chosen.
-	gate      *gate.Gate
+	gate      *reload.Validator
 	installed atomic.Pointer[config.File]
 }
 
@@ -84,7 +83,7 @@ func nodeText(name string) string {
 func newFakeCluster(t *testing.T, size int) *fakeCluster { return startFakeCluster(t, size, false) }
 
 func startFakeCluster(t *testing.T, size int, gated bool) *fakeCluster {
-	c := &fakeCluster{t: t, gated: gated, m: control.Map{Version: 1, Level: workingCopyLevel}, contents: map[uint64][]byte{}}
+	c := &fakeCluster{t: t, gated: gated, m: control.Map{Version: 1, Level: workingCopyFormatVersion}, contents: map[uint64][]byte{}}
 	for i := range size {
 		n := &fakeNode{c: c, name: fmt.Sprint("n", i+1), file: filepath.Join(t.TempDir(), "quorumta.yaml"), m: c.m, changed: make(chan struct{})}
 		n.writeFile(n.ownText() + sharedText(0))
@@ -166,7 +165,7 @@ func (n *fakeNode) load(text []byte) (string, error) {
 	if !stored {
 		text, _ = os.ReadFile(n.file) // Parse reports the error
 	}
-	shared, err := scope.Parse(text)
+	shared, err := config.ParseSharedPart(text)
 	if err != nil {
 		return "", err
 	}
@@ -205,14 +204,14 @@ func (n *fakeNode) start() {
 	n.loaded, n.handlers = nil, map[string]wire.Handler{}
 	g, digest, err := n.loadAtStart()
 	if err == nil {
-		n.Rollout, err = Open(Options{
+		n.Manager, err = Open(Options{
 			Gate: g, Node: n, Witness: n.witness, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now,
 			Log:        slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{Level: slog.LevelError})),
 			Mode:       func() Mode { m, _ := n.mode.Load().(Mode); return m },
 			Check:      func(context.Context, Candidate) Findings { n.step(); return Findings{} },
 			Reloadable: func(key string) bool { return key == "limits.received" },
-			Preview: func(context.Context, []byte) (*api.Forecast, float64, error) {
-				return &api.Forecast{}, 0, nil
+			Preview: func(context.Context, []byte) (*api.Preview, float64, error) {
+				return &api.Preview{}, 0, nil
 			},
 			RolledBack: func(context.Context, uint64, string) {},
 		}, digest)
@@ -227,7 +226,7 @@ func (n *fakeNode) start() {
 	running.Go(func() { _ = n.Run(ctx) })
 	if n.c.gated {
 		running.Go(func() {
-			n.gate.Watch(ctx, func(context.Context) error { return n.gate.Reload(gate.Polled, nil, n.install) })
+			n.gate.Watch(ctx, func(context.Context) error { return n.gate.Reload(reload.TriggerPoll, nil, n.install) })
 		})
 	}
 	synctest.Wait()
@@ -238,10 +237,10 @@ func (n *fakeNode) start() {
 }
 
 // loadAtStart loads the configuration with which the node starts. The gate is nil unless the cluster is gated.
-func (n *fakeNode) loadAtStart() (g Gate, digest string, err error) {
+func (n *fakeNode) loadAtStart() (g Validator, digest string, err error) {
 	if !n.c.gated {
 		present, _ := os.ReadFile(n.file) // load reports the error
-		text, err := BeforeTrial(n.file, present)
+		text, err := LastConfirmedIfOnTrial(n.file, present)
 		digest, also := n.load(text)
 		return nil, digest, errors.Join(err, also)
 	}
@@ -324,9 +323,9 @@ func (n *fakeNode) Content(_ context.Context, x control.Item) ([]byte, error) {
 	return n.c.contents[x.Number], nil
 }
 
-func (n *fakeNode) Nodes() (all []survey.Node) {
+func (n *fakeNode) Nodes() (all []health.NodeStatus) {
 	for _, other := range n.c.nodes {
-		all = append(all, survey.Node{Name: other.name, Alive: other.isUp() && (other == n || !other.unannounced.Load()), Witness: other.witness})
+		all = append(all, health.NodeStatus{Name: other.name, Alive: other.isUp() && (other == n || !other.unannounced.Load()), Witness: other.witness})
 	}
 	return all
 }
@@ -336,7 +335,7 @@ func (n *fakeNode) Call(ctx context.Context, name, method string, request []byte
 	if !n.isUp() || !other.isUp() {
 		return nil, wire.ErrUnreachable
 	}
-	if method == string(fileset.Method) {
+	if method == string(store.MethodFetchFile) {
 		n.step()
 	}
 	if h := other.handlers[method]; h != nil {

@@ -7,15 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/scope"
-	"quorumta/node/rules"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/node/compile"
 )
 
-// refuse adds the reasons for which a configuration needs force to a node's result. They replace the warnings
+// addForceReasons adds the reasons for which a configuration needs force to a node's result. They replace the warnings
 // that say the same.
-func refuse(n *api.PushedNode, reasons []string, force bool) {
+func addForceReasons(n *api.NodePushResult, reasons []string, force bool) {
 	for _, reason := range reasons[:min(len(reasons), maxMissingLines)] {
 		n.Output = slices.DeleteFunc(n.Output, func(warning string) bool { return strings.HasSuffix(warning, ": "+reason) })
 		if !force {
@@ -27,7 +26,7 @@ func refuse(n *api.PushedNode, reasons []string, force bool) {
 }
 
 // guard adds the notes and objections of the checks that concern the whole cluster to out, the result of validation.
-func (r *Rollout) guard(ctx context.Context, h *history, q *api.PushRequest, shared scope.Part, out *api.PushAnswer) {
+func (r *Manager) guard(ctx context.Context, h *history, q *api.PushRequest, shared config.Part, out *api.PushResponse) {
 	reasons := r.staleBase(ctx, h, q, shared)
 	if _, err := r.inspect(shared); err == nil { // validation reports the error
 		notes, more := r.guardUsers(ctx, h, q, shared)
@@ -38,13 +37,13 @@ func (r *Rollout) guard(ctx context.Context, h *history, q *api.PushRequest, sha
 		out.Notes = append(out.Notes, fmt.Sprintf("This change ends the trial of configuration %d. The settings of that trial that are still in the files become permanent.", h.newest.Number))
 	}
 	if len(out.Nodes) > 0 {
-		self := slices.IndexFunc(out.Nodes, func(n api.PushedNode) bool { return n.Name == r.o.Node.Name() })
-		refuse(&out.Nodes[max(self, 0)], reasons, q.Force)
+		self := slices.IndexFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Name == r.o.Node.Name() })
+		addForceReasons(&out.Nodes[max(self, 0)], reasons, q.Force)
 	}
 }
 
 // staleBase returns a reason to refuse a push from a directory that lacks the cluster's latest changes, or nil.
-func (r *Rollout) staleBase(ctx context.Context, h *history, q *api.PushRequest, shared scope.Part) []string {
+func (r *Manager) staleBase(ctx context.Context, h *history, q *api.PushRequest, shared config.Part) []string {
 	bases := strings.Fields(q.Bases)
 	last := r.lastApplied()
 	caughtUp := last.is(h.newest) && !r.isRestored(h, last)
@@ -70,7 +69,7 @@ func (r *Rollout) staleBase(ctx context.Context, h *history, q *api.PushRequest,
 
 // replacedSections returns a reason to refuse a version that begins to share sections in which this node's own
 // settings differ, or nil.
-func (r *Rollout) replacedSections(own, current, shared scope.Part, next *config.File) []string {
+func (r *Manager) replacedSections(own, current, shared config.Part, next *config.File) []string {
 	if len(next.SharedSections) == 0 {
 		return nil
 	}
@@ -78,19 +77,19 @@ func (r *Rollout) replacedSections(own, current, shared scope.Part, next *config
 	if err != nil {
 		return nil // the file has an unfinished edit, which will be saved
 	}
-	changed, _, err := rules.Changes(own.Text, shared.Text)
+	changed, _, err := compile.Changes(own.Text, shared.Text)
 	if err != nil {
 		return []string{"cannot compare the shared sections with this node's own: " + err.Error()}
 	}
-	changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return !next.Shares(s.Section()) || f.Shares(s.Section()) })
+	changed = slices.DeleteFunc(changed, func(s compile.Setting) bool { return !next.Shares(s.Section()) || f.Shares(s.Section()) })
 	if len(changed) == 0 {
 		return nil
 	}
-	return []string{"sharing these settings changes them on this node: " + abbreviate(rules.Places(changed))}
+	return []string{"sharing these settings changes them on this node: " + abbreviate(compile.Places(changed))}
 }
 
 // unknownNodes returns a note for each name in listeners[].nodes that is not a member's. f may be nil.
-func (r *Rollout) unknownNodes(f *config.File) (notes []string) {
+func (r *Manager) unknownNodes(f *config.File) (notes []string) {
 	if f == nil || !f.Shares("listeners") {
 		return nil
 	}
@@ -104,7 +103,7 @@ func (r *Rollout) unknownNodes(f *config.File) (notes []string) {
 
 // findHazards adds to out what makes a valid version dangerous for this node. The version has been merged with own
 // into the file at r.pushedPath. current is the shared part of the node's file.
-func (r *Rollout) findHazards(out *checkResponse, own, current, shared scope.Part, strict bool) error {
+func (r *Manager) findHazards(out *checkResponse, own, current, shared config.Part, strict bool) error {
 	next, err := r.inspect(shared)
 	if err != nil || r.o.Witness {
 		return err
@@ -121,7 +120,7 @@ func (r *Rollout) findHazards(out *checkResponse, own, current, shared scope.Par
 		text = []byte(state.Text) // a reload may already have activated the change
 	}
 	var previous *config.File
-	if version, err := scope.ParseCached(r.o.Memo, text); err == nil && version.Files != "" {
+	if version, err := config.ParseCached(r.o.Memo, text); err == nil && version.Files != "" {
 		if previous, err = r.inspect(version); err != nil {
 			return err
 		}

@@ -6,25 +6,25 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/store"
 )
 
 // LoadedText returns the whole configuration that the node has loaded, if its shared part has this digest.
-func (r *Rollout) LoadedText(digest string) ([]byte, error) {
+func (r *Manager) LoadedText(digest string) ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.running.Text == nil || r.running.Digest != digest {
 		return nil, errors.New("the configuration file changed while it was being loaded; reload the node")
 	}
-	text, _ := scope.Merge(r.loadedOwn, r.running, restoredSource)
+	text, _ := config.MergeParts(r.loadedOwn, r.running, restoredSource)
 	return text, nil
 }
 
 // TextForJoin returns the cluster-wide settings with which a joining node starts: the last confirmed version or,
 // if no stored version is in effect, this node's running configuration. Edits that have not been loaded are left out.
-func (r *Rollout) TextForJoin(ctx context.Context) ([]byte, error) {
+func (r *Manager) TextForJoin(ctx context.Context) ([]byte, error) {
 	h := r.history()
 	version := r.current(h)
 	if version.Number != 0 && h.onTrial() { // the current version may still be rolled back
@@ -35,10 +35,10 @@ func (r *Rollout) TextForJoin(ctx context.Context) ([]byte, error) {
 
 // StoreForJoin stores the settings and files of a standalone node as a version, so that a joining node receives them.
 // It does nothing in a larger cluster, whose other members it would change.
-func (r *Rollout) StoreForJoin(ctx context.Context) error {
+func (r *Manager) StoreForJoin(ctx context.Context) error {
 	m := r.o.Node.Map()
 	h := r.history()
-	if len(m.Members) != 1 || m.Level < workingCopyLevel || r.mode() == ByFiles || h.onTrial() || (r.mode() == ByPush && r.Prescribed()) {
+	if len(m.Members) != 1 || m.Level < workingCopyFormatVersion || r.mode() == ModeFiles || h.onTrial() || (r.mode() == ModePush && r.Prescribed()) {
 		return nil
 	}
 	if r.fileDiffersFromRunning() {
@@ -48,12 +48,12 @@ func (r *Rollout) StoreForJoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	dir, err := fileset.OpenAround(r.o.File)
+	dir, err := store.OpenDirectoryOf(r.o.File)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = dir.Close() }()
-	if len(fileset.Referenced(dir.Config())) == 0 && !r.Prescribed() {
+	if len(store.ReferencedFiles(dir.Config())) == 0 && !r.Prescribed() {
 		return nil
 	}
 	id, err := r.files.AddDirectory(dir, r.files.Key(dir.Config().PushedFiles))
@@ -63,7 +63,7 @@ func (r *Rollout) StoreForJoin(ctx context.Context) error {
 	if id == r.runningFiles() && r.Prescribed() && !r.Differs() {
 		return nil
 	}
-	done, err := r.Push(ctx, api.PushRequest{Text: fileset.WithID(string(text), id), By: r.o.Node.Name(), After: &h.newest.Number})
+	done, err := r.Push(ctx, api.PushRequest{Text: store.WithFileSetID(string(text), id), By: r.o.Node.Name(), After: &h.newest.Number})
 	if err != nil {
 		return err
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
 )
 
 // The history consists of two cluster items, whose names and labels older versions also read and write.
@@ -26,9 +26,9 @@ const (
 
 // States of a trial.
 const (
-	stateOpen      = ""
-	stateConfirmed = "confirmed"
-	stateRejected  = "back"
+	stateUnconfirmed = ""
+	stateConfirmed   = "confirmed"
+	stateRejected    = "back"
 )
 
 // trialLabel is the label of a trialItem.
@@ -41,9 +41,9 @@ type trialLabel struct {
 	Until int64 `json:"until"`
 	// Most holds the failure rates above which it is rolled back immediately. Most.Refused is for older
 	// versions, which count all rejections. MostCaused limits the rejections that the configuration causes.
-	Most       api.Shares `json:"most"`
-	MostCaused float64    `json:"most_caused,omitempty"`
-	State      string     `json:"state,omitempty"`
+	Most       api.FailureRatios `json:"most"`
+	MostCaused float64           `json:"most_caused,omitempty"`
+	State      string            `json:"state,omitempty"`
 	// Why is the reason for the rollback.
 	Why string `json:"why,omitempty"`
 }
@@ -56,16 +56,16 @@ type trial struct {
 }
 
 // limits returns the failure rates above which the configuration is rolled back immediately.
-func (t *trial) limits() api.Shares {
+func (t *trial) limits() api.FailureRatios {
 	if t.MostCaused == 0 { // an older version started the trial
 		return t.Most
 	}
-	return api.Shares{Refused: t.MostCaused, Undelivered: t.Most.Undelivered}
+	return api.FailureRatios{Refused: t.MostCaused, Undelivered: t.Most.Undelivered}
 }
 
 // toAPI converts the trial to its API form.
-func (t *trial) toAPI() *api.Unconfirmed {
-	return &api.Unconfirmed{Number: t.pushed.Number, Until: api.Time{Time: time.Unix(t.Until, 0)}, Limits: t.limits(), RollbackReason: t.Why}
+func (t *trial) toAPI() *api.UnconfirmedPush {
+	return &api.UnconfirmedPush{Number: t.pushed.Number, Until: api.Time{Time: time.Unix(t.Until, 0)}, Limits: t.limits(), RollbackReason: t.Why}
 }
 
 // history is the configuration history in one version of the cluster map.
@@ -82,7 +82,7 @@ type history struct {
 }
 
 // history returns the configuration history as this node knows it.
-func (r *Rollout) history() *history { return historyOf(r.o.Node.Map()) }
+func (r *Manager) history() *history { return historyOf(r.o.Node.Map()) }
 
 // historyOf returns the configuration history in a cluster map.
 func historyOf(m control.Map) *history {
@@ -152,14 +152,14 @@ func (h *history) onTrial() bool { return h.unconfirmed(h.newest) }
 // awaitsConfirmation reports whether the newest configuration is on trial and can still be confirmed. Only then
 // may a node run an unconfirmed configuration.
 func (h *history) awaitsConfirmation(now time.Time) bool {
-	return h.onTrial() && h.trial.State == stateOpen && now.Unix() < h.trial.Until
+	return h.onTrial() && h.trial.State == stateUnconfirmed && now.Unix() < h.trial.Until
 }
 
 // rollbackNoticeTTL is how long the status reports a rollback.
 const rollbackNoticeTTL = 24 * time.Hour
 
 // Unconfirmed returns the push that awaits confirmation or was recently rolled back, or nil.
-func (r *Rollout) Unconfirmed() *api.Unconfirmed {
+func (r *Manager) Unconfirmed() *api.UnconfirmedPush {
 	h := r.history()
 	t := &h.trial
 	justRolledBack := t.pushed.Number != 0 && h.endsWithTrialRollback() && r.o.Now().Sub(time.Unix(h.newest.At, 0)) < rollbackNoticeTTL
@@ -170,8 +170,8 @@ func (r *Rollout) Unconfirmed() *api.Unconfirmed {
 }
 
 // List returns the configurations stored in the cluster, oldest first.
-func (r *Rollout) List() []api.Pushed {
-	all := []api.Pushed{}
+func (r *Manager) List() []api.StoredConfiguration {
+	all := []api.StoredConfiguration{}
 	h := r.history()
 	for _, x := range h.configs {
 		p := toAPIPushed(x)
@@ -187,6 +187,6 @@ func (r *Rollout) List() []api.Pushed {
 }
 
 // toAPIPushed converts a stored configuration's item to its API form.
-func toAPIPushed(x control.Item) api.Pushed {
-	return api.Pushed{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
+func toAPIPushed(x control.Item) api.StoredConfiguration {
+	return api.StoredConfiguration{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
 }

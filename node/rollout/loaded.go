@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/schema"
-	"quorumta/internal/system/filestamp"
-	"quorumta/internal/system/textfile"
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/config/store"
+	"quorumta/internal/fileutil"
+	"quorumta/internal/textfile"
 )
 
 // loadedFiles describes a node's files as of its last start, reload or push. The edits of tables and keys that the node
@@ -18,24 +18,24 @@ import (
 type loadedFiles struct {
 	// stamps is keyed by the name of the file, which is relative if a version can contain it.
 	stamps   map[string]loadedFile
-	includes fileset.Includes
+	includes store.Includes
 }
 
 // loadedFile is the state of one file. settings is set if it is the configuration file or an included one.
 type loadedFile struct {
-	stamp    filestamp.Stamp
+	stamp    fileutil.Stamp
 	settings bool
 }
 
 // recordFiles remembers the state of the files of the configuration that has just been loaded.
-func (r *Rollout) recordFiles() {
+func (r *Manager) recordFiles() {
 	if r.o.Loaded == nil || r.o.Witness {
 		return
 	}
 	f := r.o.Loaded()
 	files := loadedFiles{stamps: stampFiles(f)}
 	if f.PushedFiles == "" || len(f.Files()) > 1 {
-		files.includes, _ = fileset.ReadIncludes(f) // without them, a baseline has their settings in the main file
+		files.includes, _ = store.ReadIncludes(f) // without them, a baseline has their settings in the main file
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,7 +47,7 @@ func stampFiles(f *config.File) map[string]loadedFile {
 	dir := filepath.Dir(f.Path())
 	all := map[string]loadedFile{}
 	add := func(path, name string, settings bool) {
-		if stamp, err := filestamp.Stat(path); err == nil {
+		if stamp, err := fileutil.ReadStamp(path); err == nil {
 			all[name] = loadedFile{stamp, settings}
 		}
 	}
@@ -81,7 +81,7 @@ type edits map[string]loadedFile
 func (e edits) names() []string { return slices.Sorted(maps.Keys(e)) }
 
 // findEdits compares the node's directory with r.loadedFiles.
-func (r *Rollout) findEdits() edits {
+func (r *Manager) findEdits() edits {
 	r.mu.Lock()
 	loaded := r.loadedFiles.stamps
 	r.mu.Unlock()
@@ -90,19 +90,19 @@ func (r *Rollout) findEdits() edits {
 	}
 	found := edits{}
 	for name, file := range loaded {
-		if stamp, _ := filestamp.Stat(r.locate(name)); stamp != file.stamp {
+		if stamp, _ := fileutil.ReadStamp(r.locate(name)); stamp != file.stamp {
 			found[name] = file
 		}
 	}
 	text, _ := textfile.Read(r.o.File)
-	f, err := config.Inspect(text, r.o.File, r.o.Node.Name())
+	f, err := config.DecodeLeniently(text, r.o.File, r.o.Node.Name())
 	if err != nil {
 		return found // the main file or an included one is among them
 	}
 	read := r.o.Loaded().Needs()
 	for name, file := range stampFiles(f) {
 		_, known := loaded[name]
-		if !known && (file.settings || slices.ContainsFunc(read, func(n config.Need) bool { return n.Covers(name) })) {
+		if !known && (file.settings || slices.ContainsFunc(read, func(n config.FileRef) bool { return n.Covers(name) })) {
 			found[name] = file
 		}
 	}
@@ -110,7 +110,7 @@ func (r *Rollout) findEdits() edits {
 }
 
 // locate returns the absolute path of a file that loadedFiles names.
-func (r *Rollout) locate(name string) string {
+func (r *Manager) locate(name string) string {
 	if filepath.IsAbs(name) {
 		return name
 	}

@@ -4,16 +4,13 @@ import (
 	"fmt"
 	"slices"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/cluster/survey"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/node/internal/drift"
-	"quorumta/node/internal/missing"
-	"quorumta/node/rules"
+	"quorumta/cluster/health"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/node/compile"
+	"quorumta/node/setup"
 )
 
 // maxMissingLines limits the missing files that the result of a push names for each node.
@@ -22,14 +19,14 @@ const maxMissingLines = 20
 // reportMissingFiles adds the files that a full node lacks for a pushed configuration to its result. The slices
 // have the same indexes. Comparing the inventories also reveals the files of computed paths that only some nodes
 // have. Unless force is set, a required file makes the configuration invalid on a node that lacks it.
-func reportMissingFiles(nodes []api.PushedNode, members []survey.Node, inventories []drift.Inventory, force bool) {
-	byNode := map[string]drift.Inventory{}
+func reportMissingFiles(nodes []api.NodePushResult, members []health.NodeStatus, inventories []Inventory, force bool) {
+	byNode := map[string]Inventory{}
 	for i, n := range members {
 		if !n.Witness {
 			byNode[n.Name] = inventories[i]
 		}
 	}
-	findings := drift.Compare(byNode)
+	findings := compareInventories(byNode)
 	for i := range nodes {
 		n, lines := &nodes[i], 0
 		for _, f := range findings {
@@ -52,7 +49,7 @@ type restorePlan struct {
 	// Outdated is set if the files of the backed-up cluster had replaced its latest push.
 	Outdated bool
 	// Shared is the stored version that the node will run, or nil if it runs its own file.
-	Shared *scope.Part
+	Shared *config.Part
 }
 
 // planRestore returns what the node with the configuration f will do after the items of a backup, whose contents
@@ -63,10 +60,10 @@ func planRestore(f *config.File, items []control.Item, contents [][]byte) (resto
 	if h.onTrial() {
 		x = h.trial.item // the last confirmed configuration
 	}
-	if x.Number == 0 || mode == ByFiles {
+	if x.Number == 0 || mode == ModeFiles {
 		return restorePlan{}, nil
 	}
-	edited := mode == Unchosen && !h.onTrial() && editedAfterPush(f.Path(), f.Digest(), h)
+	edited := mode == ModeUnset && !h.onTrial() && editedAfterPush(f.Path(), f.Digest(), h)
 	if f.Digest() != x.Label && (h.outdated || edited) {
 		return restorePlan{Outdated: true}, nil
 	}
@@ -74,7 +71,7 @@ func planRestore(f *config.File, items []control.Item, contents [][]byte) (resto
 	if err != nil {
 		return restorePlan{}, err
 	}
-	shared, err := scope.Parse(text)
+	shared, err := config.ParseSharedPart(text)
 	return restorePlan{Shared: &shared}, err
 }
 
@@ -82,12 +79,12 @@ func planRestore(f *config.File, items []control.Item, contents [][]byte) (resto
 const restoredSource = "the configuration in the backup"
 
 // loadRestored validates a stored version together with the node-specific settings of f.
-func loadRestored(f *config.File, shared scope.Part) (*config.File, error) {
-	node, _, err := scope.Read(f.Path())
+func loadRestored(f *config.File, shared config.Part) (*config.File, error) {
+	node, _, err := config.ReadParts(f.Path())
 	if err != nil {
 		return nil, err
 	}
-	merged, first := scope.Merge(node, shared, restoredSource)
+	merged, first := config.MergeParts(node, shared, restoredSource)
 	restored, err := config.LoadText(merged, f.Path(), config.Options{Node: f.Node, Stored: true, Memo: f.Memo()})
 	if err != nil {
 		return nil, fmt.Errorf("the pushed configuration in the backup cannot be loaded on this machine: %s", remapPositions(err.Error(), f.Path(), f.Path(), first, node.Beside(shared)))
@@ -102,8 +99,8 @@ func InstallRestored(f *config.File, items []control.Item, contents [][]byte) (b
 	if err != nil || plan.Shared == nil {
 		return false, err
 	}
-	directory := workingcopy.Open(f.Path(), fileset.NewStore(config.PushedFilesDir(f.Path())))
-	return true, directory.Install(workingcopy.Version{Shared: *plan.Shared, Source: restoredSource})
+	directory := store.OpenWorkingCopy(f.Path(), store.NewFileSets(config.PushedFilesDir(f.Path())))
+	return true, directory.Install(store.InstallOptions{Shared: *plan.Shared, Source: restoredSource})
 }
 
 // CheckRestore returns an error if this machine lacks files that the restored node needs: those of its own
@@ -119,16 +116,16 @@ func CheckRestore(f *config.File, items []control.Item, contents [][]byte, progr
 	case err != nil:
 		return fmt.Errorf("nothing was changed, because %w; correct that, set cluster.managed_by: files to keep the node's own settings, or use --ignore-missing-files", err)
 	case restored != nil:
-		if err := missing.Error("the pushed configuration in the backup", append(AbsentFiles(restored), AbsentFiles(f)...)); err != nil {
+		if err := setup.MissingFilesError("the pushed configuration in the backup", append(AbsentFiles(restored), AbsentFiles(f)...)); err != nil {
 			return err
 		}
-		progress("the pushed configuration in the backup will replace the cluster-wide settings in " + f.Path() + "; the previous file is saved as " + f.Path() + workingcopy.PreviousSuffix)
+		progress("the pushed configuration in the backup will replace the cluster-wide settings in " + f.Path() + "; the previous file is saved as " + f.Path() + store.PreviousSuffix)
 		return nil
 	case plan.Outdated:
 		progress("the pushed configuration in the backup is outdated, because the nodes' files had replaced it; the node will run " + f.Path() + " as it is")
 	}
-	return missing.Error(f.Path(), AbsentFiles(f))
+	return setup.MissingFilesError(f.Path(), AbsentFiles(f))
 }
 
 // AbsentFiles returns the paths of the files that a configuration requires but this machine lacks.
-func AbsentFiles(f *config.File) []string { return drift.Absent(f, rules.Needs(f)) }
+func AbsentFiles(f *config.File) []string { return missingRequiredFiles(f, compile.Needs(f)) }

@@ -10,20 +10,20 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
+	"quorumta/config"
+	"quorumta/config/store"
 )
 
 // Mode says whether pushes or its files manage a node. It is the value of cluster.managed_by.
 type Mode string
 
 const (
-	// Unchosen applies each push once, and keeps later edits of the file.
-	Unchosen Mode = ""
-	// ByPush always runs the latest push, unless that is outdated.
-	ByPush Mode = "push"
-	// ByFiles refuses pushes and never applies a stored configuration.
-	ByFiles Mode = "files"
+	// ModeUnset applies each push once, and keeps later edits of the file.
+	ModeUnset Mode = ""
+	// ModePush always runs the latest push, unless that is outdated.
+	ModePush Mode = "push"
+	// ModeFiles refuses pushes and never applies a stored configuration.
+	ModeFiles Mode = "files"
 )
 
 const (
@@ -38,54 +38,54 @@ const (
 )
 
 // mode returns the node's current mode.
-func (r *Rollout) mode() Mode {
+func (r *Manager) mode() Mode {
 	if r.restricted() {
-		return ByFiles
+		return ModeFiles
 	}
 	return r.configuredMode()
 }
 
 // configuredMode returns the mode in the node's configuration.
-func (r *Rollout) configuredMode() Mode {
+func (r *Manager) configuredMode() Mode {
 	if r.o.Mode == nil {
-		return Unchosen
+		return ModeUnset
 	}
 	return r.o.Mode()
 }
 
 // refuseInFileMode returns an error if the node is managed by its files.
-func (r *Rollout) refuseInFileMode() error {
-	if r.mode() != ByFiles {
+func (r *Manager) refuseInFileMode() error {
+	if r.mode() != ModeFiles {
 		return nil
 	}
 	return fmt.Errorf("%s is managed by its files (cluster.managed_by: files), so it refuses pushes and rollbacks; change the files and reload, or remove that key on every node", r.o.Node.Name())
 }
 
 // current returns the stored configuration that the node should run, or the zero value if its file decides.
-func (r *Rollout) current(h *history) control.Item {
-	if h.outdated || r.mode() == ByFiles {
+func (r *Manager) current(h *history) control.Item {
+	if h.outdated || r.mode() == ModeFiles {
 		return control.Item{}
 	}
 	return h.newest
 }
 
 // Prescribed reports whether the node should run a pushed configuration.
-func (r *Rollout) Prescribed() bool { return r.current(r.history()).Number != 0 }
+func (r *Manager) Prescribed() bool { return r.current(r.history()).Number != 0 }
 
 // Outdated reports whether the nodes' files have replaced the latest push.
-func (r *Rollout) Outdated() bool { return r.history().outdated }
+func (r *Manager) Outdated() bool { return r.history().outdated }
 
 // CheckReload returns an error if an administrator may not reload a file with this mode and digest.
-func (r *Rollout) CheckReload(mode Mode, digest string) error {
+func (r *Manager) CheckReload(mode Mode, digest string) error {
 	h := r.history()
-	if mode != ByPush || r.restricted() || h.newest.Number == 0 || h.outdated || digest == h.newest.Label || digest == r.runningDigest() {
+	if mode != ModePush || r.restricted() || h.newest.Number == 0 || h.outdated || digest == h.newest.Label || digest == r.runningDigest() {
 		return nil
 	}
 	return fmt.Errorf("the cluster-wide settings differ from configuration %d, and this node is managed by pushes (cluster.managed_by: push); run quorumta apply, or set cluster.managed_by: files on every node", h.newest.Number)
 }
 
 // followFiles is reconcile for a node that is managed by its files. It never writes the configuration file.
-func (r *Rollout) followFiles(h *history) error {
+func (r *Manager) followFiles(h *history) error {
 	if f, _ := readFallback(r.o.File); f != nil { // left by a trial before the mode was changed
 		if err := r.removeFallback(); err != nil {
 			return err
@@ -98,7 +98,7 @@ func (r *Rollout) followFiles(h *history) error {
 }
 
 // skip records x as if the node had applied it before its file was edited, so that it is never applied later.
-func (r *Rollout) skip(x control.Item) error {
+func (r *Manager) skip(x control.Item) error {
 	if r.runningDigest() != x.Label {
 		r.o.Log.Info("keeping the configuration file, which takes precedence over the pushed configuration", "number", x.Number)
 	}
@@ -112,21 +112,21 @@ func (a appliedRecord) is(x control.Item) bool {
 
 // shouldApply reports whether the node must apply the newest configuration now. If the node's file is newer, it
 // skips that configuration.
-func (r *Rollout) shouldApply(ctx context.Context, h *history, last appliedRecord, synced bool) (bool, error) {
+func (r *Manager) shouldApply(ctx context.Context, h *history, last appliedRecord, synced bool) (bool, error) {
 	x, runs := h.newest, r.runningDigest()
 	switch {
 	case synced && !h.outdated && !r.switching.Load() && r.isRestoredUnedited(h, last):
 		r.logRestored(h)
 		return true, nil
 	case last.is(x):
-		return r.mode() == ByPush && synced && !h.outdated && runs != x.Label, nil
+		return r.mode() == ModePush && synced && !h.outdated && runs != x.Label, nil
 	case h.onTrial(), runs == x.Label:
 		return true, nil
 	case !synced && (h.outdated || runs != last.Digest): // only the cluster knows whether the file is newer
 		return false, nil
 	case h.outdated:
 		return false, r.skip(x)
-	case r.mode() == ByPush, runs == last.Digest, x.Number != r.newestAtStart:
+	case r.mode() == ModePush, runs == last.Digest, x.Number != r.newestAtStart:
 		return true, nil
 	case last.Number == 0 && editedAfterPush(r.o.File, runs, h), r.replacedOnMembers(ctx, x, runs):
 		return false, r.skip(x)
@@ -134,25 +134,25 @@ func (r *Rollout) shouldApply(ctx context.Context, h *history, last appliedRecor
 	return true, ctx.Err()
 }
 
-// pushTime finds the time in the comment that provenance returns.
-var pushTime = regexp.MustCompile(`(?m)^#.* as the cluster has it: configuration \d+, pushed on (\S+ \S+) by `)
+// pushTimePattern finds the time in the comment that provenance returns.
+var pushTimePattern = regexp.MustCompile(`(?m)^#.* as the cluster has it: configuration \d+, pushed on (\S+ \S+) by `)
 
 // editedAfterPush reports whether the file at path, which has this digest, was changed after the newest push had
 // been written to it. It serves a node that has lost its data directory: the saved copy shows that pushes have
 // reached the file, and the file is no version that is known to precede the newest.
 func editedAfterPush(path, digest string, h *history) bool {
-	_, before, err := scope.Read(path + workingcopy.PreviousSuffix)
+	_, before, err := config.ReadParts(path + store.PreviousSuffix)
 	if err != nil || before.Digest == digest || slices.ContainsFunc(h.configs, func(x control.Item) bool { return x.Label == digest }) {
 		return false
 	}
 	text, err := os.ReadFile(path)
-	m := pushTime.FindSubmatch(text)
+	m := pushTimePattern.FindSubmatch(text)
 	return err == nil && (m == nil || string(m[1]) >= time.Unix(h.newest.At, 0).UTC().Format(time.DateTime))
 }
 
 // replacedOnMembers reports whether most full nodes have replaced x, or one has replaced it with the configuration
 // that has this digest.
-func (r *Rollout) replacedOnMembers(ctx context.Context, x control.Item, digest string) bool {
+func (r *Manager) replacedOnMembers(ctx context.Context, x control.Item, digest string) bool {
 	// An older version does not report what it has replaced. It has replaced x if it still runs this node's
 	// configuration after it has had the time to apply x.
 	for range 2 {
@@ -179,7 +179,7 @@ func (s stateResponse) replaced(x control.Item) bool {
 }
 
 // serveState implements methodState.
-func (r *Rollout) serveState(context.Context, struct{}) (stateResponse, error) {
+func (r *Manager) serveState(context.Context, struct{}) (stateResponse, error) {
 	last, h := r.lastApplied(), r.history() // before the digest, which a push changes first
 	s := r.state()
 	s.KeptEdits = r.keptEdits.Load() // before Switching, which a switch sets first
@@ -198,13 +198,13 @@ func (r *Rollout) serveState(context.Context, struct{}) (stateResponse, error) {
 }
 
 // keepsFile reports whether the node goes on running its file in place of the newest configuration, which it has applied.
-func (r *Rollout) keepsFile(h *history, last appliedRecord) bool {
+func (r *Manager) keepsFile(h *history, last appliedRecord) bool {
 	mode := r.mode()
-	return mode == ByFiles || (mode == Unchosen && !r.isRestoredUnedited(h, last))
+	return mode == ModeFiles || (mode == ModeUnset && !r.isRestoredUnedited(h, last))
 }
 
 // survey returns the states of the full nodes that respond, and the number of full nodes.
-func (r *Rollout) survey(ctx context.Context) (states []stateResponse, full int) {
+func (r *Manager) survey(ctx context.Context) (states []stateResponse, full int) {
 	var nodes []string
 	for _, n := range r.o.Node.Nodes() {
 		if !n.Witness {
@@ -231,7 +231,7 @@ func isMajority(states []stateResponse, full int, matches func(stateResponse) bo
 }
 
 // watchOutdated keeps outdatedItem up to date until ctx ends. Each value from reconciled triggers a check.
-func (r *Rollout) watchOutdated(ctx context.Context, reconciled <-chan struct{}) {
+func (r *Manager) watchOutdated(ctx context.Context, reconciled <-chan struct{}) {
 	for {
 		select {
 		case <-reconciled:
@@ -247,7 +247,7 @@ func (r *Rollout) watchOutdated(ctx context.Context, reconciled <-chan struct{})
 
 // updateOutdated marks the newest configuration as outdated if most full nodes have replaced it, and removes the
 // mark if most run it again. Only a node that disagrees with the mark asks the others.
-func (r *Rollout) updateOutdated(ctx context.Context) error {
+func (r *Manager) updateOutdated(ctx context.Context) error {
 	h, before := r.history(), r.o.Node.Map().Newest(outdatedItem)
 	x, mark := h.newest, control.Item{Name: outdatedItem, Label: h.newest.Label, By: r.o.Node.Name()}
 	disagrees := func(s stateResponse) bool { return s.replaced(x) }

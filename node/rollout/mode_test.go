@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/internal/system/rpc"
+	"quorumta/admin/api"
+	"quorumta/config/store"
+	"quorumta/internal/rpc"
 )
 
 // edit replaces the node's file with one for the configuration c, and reloads it.
@@ -37,7 +37,7 @@ func (n *fakeNode) rebuild(c int, newMachine bool) {
 	n.crash()
 	_ = os.Remove(filepath.Join(filepath.Dir(n.file), appliedFile))
 	if newMachine {
-		_ = os.Remove(n.file + workingcopy.PreviousSuffix)
+		_ = os.Remove(n.file + store.PreviousSuffix)
 	}
 	n.writeFile(nodeText(n.name) + sharedText(c))
 	n.start()
@@ -60,8 +60,8 @@ func TestRebuiltNodeAppliesOnlyACurrentPush(t *testing.T) {
 		"one member has another edit":   {edits: []int{3}, file: 0, want: 1, newMachine: true},
 		"most members have other files": {edits: []int{2, 2}, file: 3, want: 3, newMachine: true},
 		"all returned to the original":  {edits: []int{0, 0, 0}, file: 0, want: 0},
-		"managed by pushes":             {edits: []int{2}, file: 2, want: 1, mode: ByPush},
-		"managed by files":              {file: 0, want: 0, newMachine: true, mode: ByFiles},
+		"managed by pushes":             {edits: []int{2}, file: 2, want: 1, mode: ModePush},
+		"managed by files":              {file: 0, want: 0, newMachine: true, mode: ModeFiles},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestSwitchingModes(t *testing.T) {
 		c := newFakeCluster(t, 3)
 		first, last := c.nodes[0], c.nodes[2]
 		first.mustPush(sharedText(1), 0)
-		last.setMode(ByFiles)
+		last.setMode(ModeFiles)
 		if _, err := last.Push(t.Context(), api.PushRequest{Text: sharedText(2)}); err == nil || !strings.Contains(err.Error(), "managed_by") {
 			t.Errorf("Push() on a node that is managed by files = %v, want a refusal", err)
 		}
@@ -145,16 +145,16 @@ func TestSwitchingModes(t *testing.T) {
 		}
 		expectRuns(t, 1, c.nodes...)
 		for _, n := range c.nodes {
-			n.setMode(ByFiles)
+			n.setMode(ModeFiles)
 			n.edit(3)
 		}
 		for _, n := range c.nodes {
-			n.setMode(ByPush)
+			n.setMode(ModePush)
 		}
 		expectRuns(t, 3, c.nodes...)
 
 		first.mustPush(sharedText(4), 0)
-		if last.CheckReload(ByPush, "edited") == nil || last.CheckReload(ByFiles, "edited") != nil || last.CheckReload(ByPush, last.runningDigest()) != nil {
+		if last.CheckReload(ModePush, "edited") == nil || last.CheckReload(ModeFiles, "edited") != nil || last.CheckReload(ModePush, last.runningDigest()) != nil {
 			t.Error("CheckReload() must refuse exactly the edits of a node that stays managed by pushes")
 		}
 		last.crash()
@@ -170,7 +170,7 @@ func TestFileModeIgnoresRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3)
 		c.nodes[0].mustPush(sharedText(1), 10)
-		c.nodes[2].setMode(ByFiles)
+		c.nodes[2].setMode(ModeFiles)
 		time.Sleep(11 * time.Second)
 		expectRuns(t, 0, c.nodes[:2]...)
 		expectRuns(t, 1, c.nodes[2])

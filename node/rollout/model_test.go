@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/test/testenv"
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/testenv"
 )
 
 // model is the specification of the history. Configurations are identified by small numbers; 0 is the one that
@@ -126,7 +126,7 @@ func TestHistoryMatchesModel(t *testing.T) {
 			}
 			synctest.Test(t, func(t *testing.T) {
 				s := &scenario{fakeCluster: startFakeCluster(t, 3, damaged), lastGood: map[*fakeNode]string{}, random: rand.New(rand.NewPCG(seed, 0)), model: model{trial: none, previous: none}, confirmed: map[int]bool{0: true}}
-				s.mode = []Mode{Unchosen, ByPush}[seed%2]
+				s.mode = []Mode{ModeUnset, ModePush}[seed%2]
 				s.setMode(s.mode)
 				defer func() {
 					if t.Failed() {
@@ -246,7 +246,7 @@ func (s *scenario) push(n *fakeNode) {
 		_, err := n.Push(s.t.Context(), q)
 		s.expect(err, false)
 		n.crash()
-		s.skip(maxTrialSetup * time.Second)
+		s.skip(maxTrialSetupSeconds * time.Second)
 		return
 	}
 	_, err := n.Push(s.t.Context(), q)
@@ -303,7 +303,7 @@ func (s *scenario) replace(n *fakeNode) {
 	err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700))
 	if err == nil {
 		n.writeFile(n.ownText() + string(shared.Text))
-		err = fileset.NewStore(config.PushedFilesDir(n.file)).Fetch(s.t.Context(), shared.Files, fileset.Peers{Names: []string{member.name}, Call: member.Call})
+		err = store.NewFileSets(config.PushedFilesDir(n.file)).Fetch(s.t.Context(), shared.Files, store.Peers{Names: []string{member.name}, Call: member.Call})
 	}
 	if err != nil {
 		s.t.Fatal(err)
@@ -324,7 +324,7 @@ func (s *scenario) manageByFiles(n *fakeNode) {
 	}
 	s.steps = append(s.steps, "files mode")
 	local := 9999 + 3*s.pushes // is new, and has no pushed files
-	s.setMode(ByFiles)
+	s.setMode(ModeFiles)
 	for _, x := range s.nodes {
 		x.writeFile(x.ownText() + sharedText(local))
 		s.expect(x.reload(s.t.Context()), true)
@@ -372,7 +372,7 @@ func (s *scenario) check() {
 		}
 		file, _ := os.ReadFile(n.file)
 		_, err := os.Stat(n.file + FallbackSuffix)
-		if (!strings.Contains(string(file), sharedText(want)) && !n.isDamaged(fileset.MainFile)) || (err == nil) != (s.model.trial != none) || !n.CaughtUp() {
+		if (!strings.Contains(string(file), sharedText(want)) && !n.isDamaged(store.MainFile)) || (err == nil) != (s.model.trial != none) || !n.CaughtUp() {
 			s.t.Fatalf("%s: fallback error %v, caught up %v, file:\n%s\nmodel %+v after %q", n.name, err, n.CaughtUp(), file, s.model, s.steps)
 		}
 		if got := len(n.List()); got != min(s.model.stored, retainedConfigs) {

@@ -6,9 +6,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/internal/config"
-	"quorumta/internal/config/scope"
-	"quorumta/node/rules"
+	"quorumta/config"
+	"quorumta/node/compile"
 )
 
 // identityKeys are the keys that are expected to differ between the files of two nodes.
@@ -25,7 +24,7 @@ func isNodeSpecific(key string) bool {
 
 // ownSettings returns the node-specific settings that the node runs. While one of them waits for a restart, it
 // lacks the reloads since that change.
-func (r *Rollout) ownSettings() scope.Part {
+func (r *Manager) ownSettings() config.Part {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.started
@@ -33,44 +32,44 @@ func (r *Rollout) ownSettings() scope.Part {
 
 // ignoredSettings returns the settings in the node-specific part of a pushed file that its author may expect the
 // push to change.
-func (r *Rollout) ignoredSettings(node scope.Part) ([]rules.Setting, error) {
+func (r *Manager) ignoredSettings(node config.Part) ([]compile.Setting, error) {
 	local, err := r.differencesFromRunning(node)
 	if err != nil {
 		return nil, err
 	}
-	present, _, err := rules.Changes(nil, node.Text)
+	present, _, err := compile.Changes(nil, node.Text)
 	if err != nil {
 		return nil, err
 	}
-	has := func(settings []rules.Setting, section string) bool {
-		return slices.ContainsFunc(settings, func(s rules.Setting) bool { return s.Section() == section })
+	has := func(settings []compile.Setting, section string) bool {
+		return slices.ContainsFunc(settings, func(s compile.Setting) bool { return s.Section() == section })
 	}
 	if !has(present, "cluster") { // this is not a copy of a node's file, so a missing section is no change
-		local = slices.DeleteFunc(local, func(s rules.Setting) bool { return !has(present, s.Section()) })
+		local = slices.DeleteFunc(local, func(s compile.Setting) bool { return !has(present, s.Section()) })
 	}
 	if has(local, "node") && r.namesOtherNode(node) {
-		local = slices.DeleteFunc(local, func(s rules.Setting) bool { return slices.ContainsFunc(identityKeys, s.Within) })
+		local = slices.DeleteFunc(local, func(s compile.Setting) bool { return slices.ContainsFunc(identityKeys, s.Within) })
 	}
 	return local, nil
 }
 
 // differencesFromRunning returns the settings in which node differs from what this node runs: the last loaded
 // value of each key, or the earlier one if the key waits for a restart.
-func (r *Rollout) differencesFromRunning(node scope.Part) ([]rules.Setting, error) {
+func (r *Manager) differencesFromRunning(node config.Part) ([]compile.Setting, error) {
 	r.mu.Lock()
 	started, loaded, restart := r.started, r.loadedOwn, r.restart
 	r.mu.Unlock()
-	fromStarted, _, err := rules.Changes(started.Text, node.Text)
+	fromStarted, _, err := compile.Changes(started.Text, node.Text)
 	if err != nil {
 		return nil, err
 	}
-	fromLoaded, _, err := rules.Changes(loaded.Text, node.Text)
-	waits := func(s rules.Setting) bool { return slices.ContainsFunc(restart, s.Within) }
-	return append(slices.DeleteFunc(fromLoaded, waits), slices.DeleteFunc(fromStarted, func(s rules.Setting) bool { return !waits(s) })...), err
+	fromLoaded, _, err := compile.Changes(loaded.Text, node.Text)
+	waits := func(s compile.Setting) bool { return slices.ContainsFunc(restart, s.Within) }
+	return append(slices.DeleteFunc(fromLoaded, waits), slices.DeleteFunc(fromStarted, func(s compile.Setting) bool { return !waits(s) })...), err
 }
 
 // namesOtherNode reports whether the part's node key is set to a name other than this node's.
-func (r *Rollout) namesOtherNode(node scope.Part) bool {
+func (r *Manager) namesOtherNode(node config.Part) bool {
 	var keys struct {
 		Node string `yaml:"node"`
 	}

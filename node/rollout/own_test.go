@@ -6,8 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"quorumta/internal/config/scope"
-	"quorumta/node/rules"
+	"quorumta/config"
+	"quorumta/node/compile"
 )
 
 func TestIgnoredSettingsAreThoseThatDifferFromRunning(t *testing.T) {
@@ -33,12 +33,12 @@ func TestIgnoredSettingsAreThoseThatDifferFromRunning(t *testing.T) {
 			n := newFakeCluster(t, 1).nodes[0]
 			n.writeFile(x.reloaded + sharedText(0))
 			n.Runs(n.runningDigest(), strings.Fields(x.restart))
-			node, _, err := scope.Split([]byte(x.pushed))
+			node, _, err := config.SplitText([]byte(x.pushed))
 			if err != nil {
 				t.Fatal(err)
 			}
 			ignored, err := n.ignoredSettings(node)
-			if got := rules.Places(ignored); err != nil || !slices.Equal(got, strings.Fields(x.want)) {
+			if got := compile.Places(ignored); err != nil || !slices.Equal(got, strings.Fields(x.want)) {
 				t.Errorf("%s: ignoredSettings() = %q, %v; want %q", x.name, got, err, x.want)
 			}
 			if own := n.ownSettings().Text; x.restart == "keep.free_disk" && !strings.Contains(string(own), "sub") {

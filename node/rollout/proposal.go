@@ -5,21 +5,21 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/config/scope"
-	"quorumta/node/rules"
+	"quorumta/config"
+	"quorumta/node/compile"
 )
 
 // Proposal is a configuration that is about to be applied, with the one that it replaces.
 type Proposal struct {
 	// Current is the cluster's current version, because a reload may already have activated the proposal on this node.
 	// Without such a version, it is the baseline.
-	Current scope.Part
+	Current config.Part
 	// Version is the number of the configuration to which a rollback would return, or 0 if there is none.
 	Version uint64
 	// SameSettings means that the cluster-wide parts differ at most in their files.
 	SameSettings bool
 	// Local lists the node-specific settings that have been edited since this node's last reload.
-	Local []rules.Setting
+	Local []compile.Setting
 
 	text []byte
 	// runs is the digest that the nodes with Current report.
@@ -27,7 +27,7 @@ type Proposal struct {
 }
 
 // Propose compares the text of this node's configuration with the current one, without loading either.
-func (r *Rollout) Propose(ctx context.Context, text []byte) (*Proposal, error) {
+func (r *Manager) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 	node, shared, err := splitPushed(text)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (r *Rollout) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 	}
 	p.SameSettings = p.Current.Settings == shared.Settings
 	if loaded, _ := r.loadedParts(); len(node.Text) > 0 {
-		if p.Local, _, err = rules.Changes(loaded.Text, node.Text); err != nil {
+		if p.Local, _, err = compile.Changes(loaded.Text, node.Text); err != nil {
 			return nil, err
 		}
 	}
@@ -62,7 +62,7 @@ func (r *Rollout) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 }
 
 // otherFullNodes returns the names of the other full nodes that are alive and receive pushes.
-func (r *Rollout) otherFullNodes() (names []string) {
+func (r *Manager) otherFullNodes() (names []string) {
 	for _, n := range r.recipients() {
 		if n.Alive && n.Name != r.o.Node.Name() && r.isFullNode(n.Name) {
 			names = append(names, n.Name)
@@ -72,7 +72,7 @@ func (r *Rollout) otherFullNodes() (names []string) {
 }
 
 // DifferingNodes returns the other full nodes that report within the timeout that they do not run p.Current.
-func (r *Rollout) DifferingNodes(ctx context.Context, p *Proposal, timeout time.Duration) (names []string) {
+func (r *Manager) DifferingNodes(ctx context.Context, p *Proposal, timeout time.Duration) (names []string) {
 	for _, result := range methodState.CallAll(ctx, r.o.Node.Call, r.otherFullNodes(), timeout, struct{}{}) {
 		if result.Err == nil && result.Response.Digest != p.runs {
 			names = append(names, result.Node)
@@ -83,6 +83,6 @@ func (r *Rollout) DifferingNodes(ctx context.Context, p *Proposal, timeout time.
 }
 
 // CompareProposal is like Compare, with p.Current in the place of the running configuration.
-func (r *Rollout) CompareProposal(p *Proposal) (*Comparison, error) {
+func (r *Manager) CompareProposal(p *Proposal) (*Comparison, error) {
 	return r.compare(p.Current.Text, p.text)
 }

@@ -8,13 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/cluster/survey"
+	"quorumta/cluster/health"
 	"quorumta/cluster/wire"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/system/rpc"
-	"quorumta/node/internal/drift"
+	"quorumta/config"
+	"quorumta/internal/rpc"
 )
 
 const (
@@ -42,7 +41,7 @@ type (
 		Wrong bool     `json:"wrong"`
 		Stops string   `json:"stops,omitempty"`
 		// Files is omitted by older versions.
-		Files drift.Inventory `json:"files,omitempty"`
+		Files Inventory `json:"files,omitempty"`
 		// Hazards lists the reasons why the configuration needs force.
 		Hazards []string `json:"hazards,omitempty"`
 		// Defects is omitted by older versions.
@@ -66,7 +65,7 @@ type (
 )
 
 // state returns the digest of the running configuration and the last error in applying a push.
-func (r *Rollout) state() stateResponse {
+func (r *Manager) state() stateResponse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := stateResponse{Digest: r.running.Digest}
@@ -77,7 +76,7 @@ func (r *Rollout) state() stateResponse {
 }
 
 // Own returns this node's configuration state for the cluster status.
-func (r *Rollout) Own() *api.Configuration {
+func (r *Manager) Own() *api.Configuration {
 	s, unread := r.state(), r.fileDiffersFromRunning()
 	c := &api.Configuration{Digest: s.Digest, ReloadPending: unread, Error: s.Error, ManagedBy: string(r.configuredMode()), NoPushes: r.restricted()}
 	edits := r.Edits()
@@ -96,7 +95,7 @@ func (r *Rollout) Own() *api.Configuration {
 
 // Push validates a configuration on all reachable members and, if none finds an error, stores it and waits for
 // them to apply it. A configuration that equals the newest one is not stored again.
-func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer, error) {
+func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushResponse, error) {
 	if err := r.refuseInFileMode(); err != nil {
 		return nil, err
 	}
@@ -128,8 +127,8 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		request.Author = r.o.Node.Name()
 	}
 	nodes, defects := r.checkOnMembers(ctx, request, q.Force)
-	out := &api.PushAnswer{Nodes: nodes}
-	judgeDefects(&q, defects, out)
+	out := &api.PushResponse{Nodes: nodes}
+	reportNewDefects(&q, defects, out)
 	if out.Notes, err = r.omissions(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0}); err != nil {
 		return nil, err
 	}
@@ -139,7 +138,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		edited = r.findEdits()
 		out.Edited = edited.names()
 	}
-	if slices.ContainsFunc(out.Nodes, func(n api.PushedNode) bool { return n.Invalid || q.Check || n.StopsMail != "" && !q.Force }) {
+	if slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid || q.Check || n.StopsMail != "" && !q.Force }) {
 		return out, nil
 	}
 	if err := r.requireStored(shared, out.Nodes); err != nil && q.Number == 0 { // a majority already has an earlier version
@@ -158,7 +157,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 }
 
 // requestedConfig returns the node-specific and the shared part of the configuration that q asks for.
-func (r *Rollout) requestedConfig(ctx context.Context, h *history, q *api.PushRequest) (node, shared scope.Part, err error) {
+func (r *Manager) requestedConfig(ctx context.Context, h *history, q *api.PushRequest) (node, shared config.Part, err error) {
 	if q.Number == 0 {
 		return splitPushed([]byte(q.Text))
 	}
@@ -175,14 +174,14 @@ func (r *Rollout) requestedConfig(ctx context.Context, h *history, q *api.PushRe
 
 // failedEarlierTrial reports whether x was rolled back while on trial. The history describes only the latest
 // trial, but the rollback of a trial is stored under a name that ends with that of a node, and any other under that of a user.
-func (r *Rollout) failedEarlierTrial(h *history, x control.Item) bool {
+func (r *Manager) failedEarlierTrial(h *history, x control.Item) bool {
 	by := api.RolledBackBy(h.successor(x.Number).By)
-	return by != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n survey.Node) bool { return n.Name == by || strings.HasSuffix(by, viaNode+n.Name) })
+	return by != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return n.Name == by || strings.HasSuffix(by, viaNode+n.Name) })
 }
 
 // commit makes shared the newest configuration, and describes it in out. before is the number of the newest one
 // when the push began, and edited holds the local edits that it applies.
-func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest, shared scope.Part, edited edits, out *api.PushAnswer) (err error) {
+func (r *Manager) commit(ctx context.Context, before uint64, q *api.PushRequest, shared config.Part, edited edits, out *api.PushResponse) (err error) {
 	if err := r.syncMap(ctx); err != nil { // validation can take minutes
 		return err
 	}
@@ -234,8 +233,8 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 }
 
 // pushAsGood stores the configuration x without a trial.
-func (r *Rollout) pushAsGood(ctx context.Context, h *history, x control.Item, shared scope.Part) error {
-	if t := h.trial; t.State == stateOpen && t.Digest == x.Label { // left by a failed push, and would claim this one
+func (r *Manager) pushAsGood(ctx context.Context, h *history, x control.Item, shared config.Part) error {
+	if t := h.trial; t.State == stateUnconfirmed && t.Digest == x.Label { // left by a failed push, and would claim this one
 		t.State = stateConfirmed
 		if err := r.storeTrial(ctx, t.trialLabel, x.By, []byte(stateConfirmed), t.item); err != nil {
 			return err
@@ -246,7 +245,7 @@ func (r *Rollout) pushAsGood(ctx context.Context, h *history, x control.Item, sh
 
 // reapplyOnMembers asks the responsive members to apply the newest configuration again, which has this digest.
 // It returns false if a member runs another one and is too old for the request, so that only a new push helps.
-func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []api.PushedNode) (sufficient bool) {
+func (r *Manager) reapplyOnMembers(ctx context.Context, digest string, nodes []api.NodePushResult) (sufficient bool) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	sufficient = true
@@ -266,20 +265,20 @@ func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 
 // checkOnMembers validates a configuration on all live members concurrently. force accepts missing files and hazards.
 // The results have the same indexes.
-func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool) ([]api.PushedNode, []Defects) {
+func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, force bool) ([]api.NodePushResult, []Defects) {
 	var live []string
-	nodes := []api.PushedNode{}
+	nodes := []api.NodePushResult{}
 	members := r.recipients()
 	for _, x := range members {
-		nodes = append(nodes, api.PushedNode{Name: x.Name, Down: !x.Alive})
+		nodes = append(nodes, api.NodePushResult{Name: x.Name, Down: !x.Alive})
 		if x.Alive {
 			live = append(live, x.Name)
 		}
 	}
-	inventories := make([]drift.Inventory, len(nodes))
+	inventories := make([]Inventory, len(nodes))
 	defects := make([]Defects, len(nodes))
 	for _, result := range methodCheck.CallAll(ctx, r.untilDown(r.o.Node.Call), live, checkTimeout, q) {
-		i := slices.IndexFunc(nodes, func(n api.PushedNode) bool { return n.Name == result.Node })
+		i := slices.IndexFunc(nodes, func(n api.NodePushResult) bool { return n.Name == result.Node })
 		n := &nodes[i]
 		c := result.Response
 		switch err := result.Err; {
@@ -291,7 +290,7 @@ func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool
 			n.Invalid, n.Error = true, err.Error()
 		default:
 			n.Output, n.Invalid, n.StopsMail, inventories[i] = c.Said, c.Wrong, c.Stops, c.Files
-			refuse(n, c.Hazards, force)
+			addForceReasons(n, c.Hazards, force)
 			defects[i] = c.Defects
 		}
 	}

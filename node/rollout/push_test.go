@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
 )
 
 // mustPush pushes text, on trial if seconds is not 0, and lets the nodes apply it.
-func (n *fakeNode) mustPush(text string, seconds int64) *api.PushAnswer {
+func (n *fakeNode) mustPush(text string, seconds int64) *api.PushResponse {
 	n.c.t.Helper()
 	out, err := n.Push(n.c.t.Context(), api.PushRequest{Text: text, ConfirmSeconds: seconds, By: "ann"})
 	if err != nil {
@@ -100,7 +100,7 @@ func TestPushReportsItsReplacement(t *testing.T) {
 		if out := c.nodes[0].mustPush(sharedText(1), 0); out.ReplacedBy != nil {
 			t.Errorf("ReplacedBy = %+v without a later push", out.ReplacedBy)
 		}
-		var later *api.PushAnswer
+		var later *api.PushResponse
 		last := c.nodes[2]
 		state := last.handlers[string(methodState)]
 		last.handlers[string(methodState)] = func(ctx context.Context, from string, request []byte) ([]byte, error) {
@@ -194,7 +194,7 @@ func TestTrialIsRecognizedAfterRestore(t *testing.T) {
 		{Name: trialItem, Number: 3, Label: `{"digest":"new","after":900}`},
 		{Name: configItem, Number: 4, Label: "new"},
 	}
-	if h := (&Rollout{o: Options{Node: n}}).history(); !h.onTrial() {
+	if h := (&Manager{o: Options{Node: n}}).history(); !h.onTrial() {
 		t.Errorf("history = %+v, want configuration 4 on trial", h)
 	}
 }

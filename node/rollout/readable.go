@@ -6,23 +6,23 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/errmark"
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
 )
 
 // checkReadable returns an error if the digests in h are still encrypted. A full node that lacks their key gets them
 // from another node, shortly after the map.
-func (r *Rollout) checkReadable(h *history) error {
+func (r *Manager) checkReadable(h *history) error {
 	for _, x := range []control.Item{h.newest, h.trial.item, r.o.Node.Map().Newest(outdatedItem)} {
 		if x.Unreadable() && !r.restricted() {
-			return errmark.With(fmt.Errorf("cannot read the stored configurations: %w", &encryption.MissingKeyError{ID: x.Key}), cluster.ErrNoContent)
+			return errutil.Mark(fmt.Errorf("cannot read the stored configurations: %w", &encryption.MissingKeyError{ID: x.Key}), cluster.ErrNoContent)
 		}
 	}
 	return nil
 }
 
 // syncMap is SyncMap, and also waits until the history is readable.
-func (r *Rollout) syncMap(ctx context.Context) error {
+func (r *Manager) syncMap(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	if err := r.SyncMap(ctx); err != nil {

@@ -5,17 +5,16 @@ import (
 	"errors"
 	"path/filepath"
 
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/internal/system/textfile"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/textfile"
 )
 
 // A node's file can have an edit that is rejected or unfinished. The node then takes part in pushes with the settings
 // that it has loaded, so that the edit neither takes effect nor keeps a new version from the node.
 
-// Gate is the validation that decides which of a node's files take effect.
-type Gate interface {
+// Validator is the validation that decides which of a node's files take effect.
+type Validator interface {
 	// RejectsSettings reports whether the configuration file has an edit that must not take effect.
 	RejectsSettings() bool
 	// Load is like Options.Reload, but loads text in place of the file.
@@ -27,60 +26,60 @@ type Gate interface {
 }
 
 // isRejected reports whether the configuration file has an edit that must not take effect.
-func (r *Rollout) isRejected() bool { return r.o.Gate != nil && r.o.Gate.RejectsSettings() }
+func (r *Manager) isRejected() bool { return r.o.Gate != nil && r.o.Gate.RejectsSettings() }
 
 // readLoaded returns the parts of the configuration that the node has just loaded.
-func (r *Rollout) readLoaded() (own, shared scope.Part, err error) {
+func (r *Manager) readLoaded() (own, shared config.Part, err error) {
 	if r.o.Gate != nil {
 		if text := r.o.Gate.Substitute(); text != nil {
-			return scope.SplitCached(r.o.Memo, r.o.File, text)
+			return config.SplitCached(r.o.Memo, r.o.File, text)
 		}
 	}
-	return scope.Read(r.o.File)
+	return config.ReadParts(r.o.File)
 }
 
 // loadedParts returns the parts of the running configuration.
-func (r *Rollout) loadedParts() (own, shared scope.Part) {
+func (r *Manager) loadedParts() (own, shared config.Part) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.loadedOwn, r.running
 }
 
 // readAccepted returns the parts of the file or, if that is rejected, those of the running configuration.
-func (r *Rollout) readAccepted() (own, shared scope.Part, err error) {
+func (r *Manager) readAccepted() (own, shared config.Part, err error) {
 	if !r.isRejected() {
-		return scope.Read(r.o.File)
+		return config.ReadParts(r.o.File)
 	}
 	own, shared = r.loadedParts()
 	return own, shared, nil
 }
 
 // canKeepEdits reports whether the file has edited settings that can stay, because a version changes only other files.
-func (r *Rollout) canKeepEdits(version scope.Part) bool {
+func (r *Manager) canKeepEdits(version config.Part) bool {
 	state := r.directory.State()
 	_, running := r.loadedParts()
 	if r.o.Gate == nil || state == nil || state.Settings != version.Settings || version.Files == "" || running.Files == "" {
 		return false
 	}
 	text, err := textfile.Read(r.o.File)
-	if err != nil || !fileset.HasID(text) {
+	if err != nil || !store.HasFileSetID(text) {
 		return false
 	}
-	_, edited, err := scope.SplitCached(r.o.Memo, r.o.File, text)
+	_, edited, err := config.SplitCached(r.o.Memo, r.o.File, text)
 	return err != nil || edited.Settings != version.Settings
 }
 
 // installFilesLocked installs a version with KeepEdits. The node goes on with its running settings.
-func (r *Rollout) installFilesLocked(ctx context.Context, v workingcopy.Version) error {
+func (r *Manager) installFilesLocked(ctx context.Context, v store.InstallOptions) error {
 	own, running := r.loadedParts()
-	shared, err := scope.ParseCached(r.o.Memo, []byte(fileset.WithID(string(running.Text), v.Shared.Files)))
+	shared, err := config.ParseCached(r.o.Memo, []byte(store.WithFileSetID(string(running.Text), v.Shared.Files)))
 	if err != nil {
 		return err
 	}
 	if shared.Digest == v.Shared.Digest {
 		shared = v.Shared
 	}
-	text, _ := scope.Merge(own, shared, v.Source)
+	text, _ := config.MergeParts(own, shared, v.Source)
 	v.Own = own
 	v.Reload = func() error { return r.o.Gate.Load(ctx, text) }
 	return r.directory.Install(v)
@@ -88,11 +87,11 @@ func (r *Rollout) installFilesLocked(ctx context.Context, v workingcopy.Version)
 
 // installOverRejectedLocked installs a version on a node whose file is rejected. Edits of node-specific settings stay
 // in the file, because a forced reload may follow, but are loaded only if the version needs them.
-func (r *Rollout) installOverRejectedLocked(ctx context.Context, v workingcopy.Version) error {
+func (r *Manager) installOverRejectedLocked(ctx context.Context, v store.InstallOptions) error {
 	own, running := r.loadedParts()
-	edited, _, err := scope.Read(r.o.File)
+	edited, _, err := config.ReadParts(r.o.File)
 	if err != nil || len(edited.Text) == 0 {
-		loaded, _ := scope.Merge(own, running, fallbackProvenance)
+		loaded, _ := config.MergeParts(own, running, fallbackProvenance)
 		path, err := filepath.Abs(r.o.File)
 		if err != nil {
 			return err
@@ -102,7 +101,7 @@ func (r *Rollout) installOverRejectedLocked(ctx context.Context, v workingcopy.V
 		}
 		edited = own
 	}
-	text, _ := scope.Merge(own, v.Shared, v.Source)
+	text, _ := config.MergeParts(own, v.Shared, v.Source)
 	reloaded := false
 	v.Reload = func() error {
 		reloaded = true
@@ -122,7 +121,7 @@ func (r *Rollout) installOverRejectedLocked(ctx context.Context, v workingcopy.V
 }
 
 // discardRejected replaces the rejected files with their last accepted versions, and reports whether there were any.
-func (r *Rollout) discardRejected(ctx context.Context) (bool, error) {
+func (r *Manager) discardRejected(ctx context.Context) (bool, error) {
 	if r.o.Gate == nil {
 		return false, nil
 	}

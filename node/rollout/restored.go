@@ -3,7 +3,7 @@ package rollout
 import (
 	"slices"
 
-	"quorumta/internal/config/fileset"
+	"quorumta/config/store"
 )
 
 // The configuration directory and the data directory each record the version that the node has installed last. If
@@ -11,7 +11,7 @@ import (
 
 // isRestored reports whether the directory predates the newest configuration, although last says that the node has
 // installed that.
-func (r *Rollout) isRestored(h *history, last appliedRecord) bool {
+func (r *Manager) isRestored(h *history, last appliedRecord) bool {
 	if h.newest.Number == 0 || !last.is(h.newest) || last.Skipped {
 		return false
 	}
@@ -25,7 +25,7 @@ func (r *Rollout) isRestored(h *history, last appliedRecord) bool {
 
 // isRestoredUnedited reports whether the directory has been restored, and is known to have no edits that a switch would
 // replace.
-func (r *Rollout) isRestoredUnedited(h *history, last appliedRecord) bool {
+func (r *Manager) isRestoredUnedited(h *history, last appliedRecord) bool {
 	if !r.isRestored(h, last) {
 		return false
 	}
@@ -43,16 +43,16 @@ func (r *Rollout) isRestoredUnedited(h *history, last appliedRecord) bool {
 }
 
 // originalFiles returns OriginalFiles. If they are unknown, it returns an empty list, so that any file counts as edited.
-func (a appliedRecord) originalFiles() *fileset.Manifest {
+func (a appliedRecord) originalFiles() *store.Manifest {
 	if a.OriginalFiles == nil {
-		return &fileset.Manifest{}
+		return &store.Manifest{}
 	}
 	return a.OriginalFiles
 }
 
 // addOriginal completes a record with what the directory held before it became a working copy. Restoring a copy from
 // that time also removes the directory's own record of it.
-func (r *Rollout) addOriginal(record *appliedRecord) {
+func (r *Manager) addOriginal(record *appliedRecord) {
 	state := r.directory.State()
 	if state == nil || state.OriginalDigest == "" {
 		return
@@ -66,12 +66,12 @@ func (r *Rollout) addOriginal(record *appliedRecord) {
 }
 
 // isOutOfDate reports whether the node keeps a restored directory, from which it would refuse a push.
-func (r *Rollout) isOutOfDate() bool {
-	return r.mode() != ByFiles && !r.switching.Load() && r.isRestored(r.history(), r.lastApplied())
+func (r *Manager) isOutOfDate() bool {
+	return r.mode() != ModeFiles && !r.switching.Load() && r.isRestored(r.history(), r.lastApplied())
 }
 
 // logRestored says why the node is about to switch to the newest configuration.
-func (r *Rollout) logRestored(h *history) {
+func (r *Manager) logRestored(h *history) {
 	message := "the configuration directory was restored from an older copy; switching to the cluster's version"
 	if len(h.configs) > 1 {
 		message += ". To return all nodes to older settings, run quorumta cluster config rollback"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
+	"quorumta/admin/api"
+	"quorumta/config"
 )
 
 // snapshot copies the node's directory. The result stops the node and restores the copy, but keeps the node's data.
@@ -49,7 +49,7 @@ func TestRestoredDirectory(t *testing.T) {
 		"edited table":                 {from: 1, nodes: 1, edit: editTable, want: 1},
 		"edited settings":              {from: 1, nodes: 1, edit: editSettings, want: 3},
 		"edited before the first push": {from: 0, nodes: 1, edit: editSettings, want: 3},
-		"managed by files":             {from: 1, nodes: 1, mode: ByFiles, want: 1},
+		"managed by files":             {from: 1, nodes: 1, mode: ModeFiles, want: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -80,7 +80,7 @@ func TestRestoredDirectory(t *testing.T) {
 				if other.Outdated() {
 					t.Error("the restore made the push outdated")
 				}
-				if x.mode == ByFiles {
+				if x.mode == ModeFiles {
 					return
 				}
 				n := restored[0]

@@ -25,17 +25,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
-	"quorumta/internal/system/atomicfile"
-	"quorumta/internal/system/memo"
-	"quorumta/internal/system/rpc"
-	"quorumta/node/internal/drift"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/fileutil"
+	"quorumta/internal/memo"
+	"quorumta/internal/rpc"
 )
 
 const (
@@ -51,7 +48,7 @@ const (
 	startupPeriod = 30 * time.Second
 )
 
-// Options configures a Rollout. All fields are required, except Loaded, AcceptedCopy, Gate, Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
+// Options configures a Manager. All fields are required, except Loaded, AcceptedCopy, Gate, Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and Data the data directory.
@@ -61,14 +58,14 @@ type Options struct {
 	// Check validates a file as the check command does.
 	Check func(ctx context.Context, q Candidate) Findings
 	// Inventory lists the local files of the valid configuration at path.
-	Inventory func(path string) drift.Inventory
+	Inventory func(path string) Inventory
 	// Hazards returns the reasons why switching to the valid configuration at path needs force. previous is the
 	// current version with its stored files, or nil if it has none.
 	Hazards func(previous *config.File, path string) []string
 	// Reload reloads the file. After an error the node keeps the old configuration.
 	Reload func(ctx context.Context) error
 	// Gate is the node's validation of its own files.
-	Gate Gate
+	Gate Validator
 	// Loaded returns the configuration that the node has loaded last. AcceptedCopy, which it requires, returns the last
 	// accepted content of the file at an absolute path.
 	Loaded       func() *config.File
@@ -79,7 +76,7 @@ type Options struct {
 	Reloadable func(key string) bool
 	// Preview replays recent mail through a shared configuration. newlyRejected is the share of the accepted
 	// recipients that it would reject.
-	Preview func(ctx context.Context, text []byte) (f *api.Forecast, newlyRejected float64, err error)
+	Preview func(ctx context.Context, text []byte) (f *api.Preview, newlyRejected float64, err error)
 	// Attribute compiles the running and the last confirmed configuration, to find the cause of failures.
 	Attribute func(confirmed []byte) (Attribution, error)
 	// Blocked returns how many deliveries on this node wait for those of the hosts that are reachable, but began
@@ -107,18 +104,18 @@ type Findings struct {
 	Defects Defects
 }
 
-// Rollout is one node's part in configuration pushes. It is safe for concurrent use.
-type Rollout struct {
+// Manager is one node's part in configuration pushes. It is safe for concurrent use.
+type Manager struct {
 	o       Options
 	writing sync.Mutex // held while the file or a temporary copy is written
-	counts  counts
+	counts  trialCounter
 	// files holds the pushed files. filesOfItems caches their ID, a string, by the number of the stored configuration.
-	files        *fileset.Store
+	files        *store.FileSets
 	filesOfItems sync.Map
 	// summaries caches the results of summarize in the same way.
 	summaries sync.Map
 	// directory is changed only with writing held. switching is set meanwhile.
-	directory *workingcopy.Copy
+	directory *store.WorkingCopy
 	switching atomic.Bool
 	// applying is set from the download of a configuration until it has been loaded.
 	applying atomic.Bool
@@ -137,19 +134,19 @@ type Rollout struct {
 	trialNumber    uint64
 	trialConfirmed []byte
 
-	mu          sync.Mutex // guards the rest
-	running     scope.Part // has only a digest if the file changed while it was loaded
-	started     scope.Part // the node-specific part, as of the last load that left none of it for a restart
-	loadedOwn   scope.Part // the node-specific part, as of the last load
-	restart     []string   // changed keys that need a restart
-	failed      error      // why the newest push could not be applied
+	mu          sync.Mutex  // guards the rest
+	running     config.Part // has only a digest if the file changed while it was loaded
+	started     config.Part // the node-specific part, as of the last load that left none of it for a restart
+	loadedOwn   config.Part // the node-specific part, as of the last load
+	restart     []string    // changed keys that need a restart
+	failed      error       // why the newest push could not be applied
 	file        fileStamp
 	loadedFiles loadedFiles
 }
 
-// Open returns a Rollout and registers its RPCs. digest identifies the loaded configuration.
-func Open(o Options, digest string) (*Rollout, error) {
-	r := &Rollout{o: o, reapply: make(chan struct{}, 1), reloaded: make(chan struct{}, 1)}
+// Open returns a Manager and registers its RPCs. digest identifies the loaded configuration.
+func Open(o Options, digest string) (*Manager, error) {
+	r := &Manager{o: o, reapply: make(chan struct{}, 1), reloaded: make(chan struct{}, 1)}
 	if err := r.readStarted(digest); err != nil {
 		return nil, err
 	}
@@ -159,8 +156,8 @@ func Open(o Options, digest string) (*Rollout, error) {
 }
 
 // readStarted reads the configuration with which the node has started. After an error, only its digest is known.
-func (r *Rollout) readStarted(digest string) error {
-	r.running = scope.Part{Digest: digest}
+func (r *Manager) readStarted(digest string) error {
+	r.running = config.Part{Digest: digest}
 	node, shared, err := r.readLoaded()
 	if err != nil {
 		return err
@@ -174,25 +171,25 @@ func (r *Rollout) readStarted(digest string) error {
 }
 
 // register opens the store of pushed files and serves the RPCs of the other nodes' rollouts.
-func (r *Rollout) register() {
-	r.files = fileset.NewStore(config.PushedFilesDir(r.o.File))
-	r.directory = workingcopy.Open(r.o.File, r.files)
-	fileset.Method.Handle(rpc.On(r.o.Node), r.serveFiles)
-	methodCheck.Handle(rpc.On(r.o.Node), r.checkLocally)
-	methodState.Handle(rpc.On(r.o.Node), r.serveState)
-	methodCounts.Handle(rpc.On(r.o.Node), r.counts.recent)
-	methodVersion.Handle(rpc.On(r.o.Node), r.serveVersion)
-	methodReapply.Handle(rpc.On(r.o.Node), r.serveReapply)
-	methodSnapshot.Handle(rpc.On(r.o.Node), r.serveSnapshot)
+func (r *Manager) register() {
+	r.files = store.NewFileSets(config.PushedFilesDir(r.o.File))
+	r.directory = store.OpenWorkingCopy(r.o.File, r.files)
+	store.MethodFetchFile.Handle(rpc.RegistryFor(r.o.Node), r.serveFiles)
+	methodCheck.Handle(rpc.RegistryFor(r.o.Node), r.checkLocally)
+	methodState.Handle(rpc.RegistryFor(r.o.Node), r.serveState)
+	methodCounts.Handle(rpc.RegistryFor(r.o.Node), r.counts.recent)
+	methodVersion.Handle(rpc.RegistryFor(r.o.Node), r.serveVersion)
+	methodReapply.Handle(rpc.RegistryFor(r.o.Node), r.serveReapply)
+	methodSnapshot.Handle(rpc.RegistryFor(r.o.Node), r.serveSnapshot)
 }
 
 // Runs records the digest of the configuration that has just been loaded from the file, and the changed keys
 // that need a restart.
-func (r *Rollout) Runs(digest string, restart []string) {
+func (r *Manager) Runs(digest string, restart []string) {
 	r.recordFiles()
 	node, shared, err := r.readLoaded()
 	if err != nil || shared.Digest != digest {
-		shared = scope.Part{Digest: digest}
+		shared = config.Part{Digest: digest}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -206,24 +203,24 @@ func (r *Rollout) Runs(digest string, restart []string) {
 }
 
 // serveReapply makes Run apply the newest configuration again, which overwrites manual edits.
-func (r *Rollout) serveReapply(context.Context, struct{}) (struct{}, error) {
+func (r *Manager) serveReapply(context.Context, struct{}) (struct{}, error) {
 	notify(r.reapply)
 	return struct{}{}, nil
 }
 
 // CaughtUp reports whether the node has applied, or failed to apply, the pushes and rollbacks that it missed
 // while it was down.
-func (r *Rollout) CaughtUp() bool { return r.caughtUp.Load() || r.mode() == ByFiles }
+func (r *Manager) CaughtUp() bool { return r.caughtUp.Load() || r.mode() == ModeFiles }
 
 // RunsUnconfirmed reports whether the node runs a configuration on trial, as far as it knows. Before CaughtUp,
 // that happens only if an older version applied it, which leaves no fallback file.
-func (r *Rollout) RunsUnconfirmed() bool {
+func (r *Manager) RunsUnconfirmed() bool {
 	h := r.history()
-	return h.onTrial() && r.runningDigest() == h.trial.Digest && r.mode() != ByFiles
+	return h.onTrial() && r.runningDigest() == h.trial.Digest && r.mode() != ModeFiles
 }
 
 // Run applies pushed configurations and performs rollbacks until ctx ends.
-func (r *Rollout) Run(ctx context.Context) error {
+func (r *Manager) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer r.counts.stop()
@@ -285,7 +282,7 @@ func (r *Rollout) Run(ctx context.Context) error {
 }
 
 // recordFailure stores the result of an attempt to apply a configuration, and logs a new error.
-func (r *Rollout) recordFailure(number uint64, err error) {
+func (r *Manager) recordFailure(number uint64, err error) {
 	r.mu.Lock()
 	repeated := r.failed != nil && err != nil && r.failed.Error() == err.Error()
 	r.failed = err
@@ -302,14 +299,14 @@ func (r *Rollout) recordFailure(number uint64, err error) {
 
 // reconcile makes the node run the configuration that h prescribes. synced means that h is not older than this
 // process, and open that the newest configuration awaits confirmation. force overwrites manual edits.
-func (r *Rollout) reconcile(ctx context.Context, h *history, synced, open, force bool) error {
+func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force bool) error {
 	if r.restricted() {
 		return errors.Join(r.followFiles(h), r.dropSecrets(ctx))
 	}
 	if err := r.checkReadable(h); err != nil {
 		return err
 	}
-	if r.mode() == ByFiles {
+	if r.mode() == ModeFiles {
 		return r.followFiles(h)
 	}
 	stuck := false // a later good configuration must get through even if the fallback no longer loads
@@ -358,12 +355,12 @@ type appliedRecord struct {
 	SettingsOnly bool `json:"settings_only,omitempty"`
 	// Original is the digest that the node ran before its directory became a working copy, and OriginalFiles lists the
 	// files that it had then. Either may be unknown.
-	Original      string            `json:"original,omitempty"`
-	OriginalFiles *fileset.Manifest `json:"original_files,omitempty"`
+	Original      string          `json:"original,omitempty"`
+	OriginalFiles *store.Manifest `json:"original_files,omitempty"`
 }
 
 // apply writes and loads the configuration x. overwrite replaces edited settings even if x changes only files.
-func (r *Rollout) apply(ctx context.Context, x control.Item, last appliedRecord, overwrite bool) error {
+func (r *Manager) apply(ctx context.Context, x control.Item, last appliedRecord, overwrite bool) error {
 	r.applying.Store(true)
 	defer r.applying.Store(false)
 	shared, err := r.loadComplete(ctx, x)
@@ -374,7 +371,7 @@ func (r *Rollout) apply(ctx context.Context, x control.Item, last appliedRecord,
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	keep := !overwrite && shared.Digest != last.Digest && r.canKeepEdits(shared)
-	err = r.installLocked(ctx, workingcopy.Version{Shared: shared, Source: provenance(x), Applied: last.Digest, KeepEdits: keep})
+	err = r.installLocked(ctx, store.InstallOptions{Shared: shared, Source: provenance(x), Applied: last.Digest, KeepEdits: keep})
 	if err == nil {
 		record := appliedRecord{
 			Number: x.Number, Hash: x.Hash, Digest: shared.Digest, SettingsOnly: shared.Files == "",
@@ -390,10 +387,10 @@ func (r *Rollout) apply(ctx context.Context, x control.Item, last appliedRecord,
 }
 
 // recordApplied writes appliedFile.
-func (r *Rollout) recordApplied(a appliedRecord) error {
+func (r *Manager) recordApplied(a appliedRecord) error {
 	text, err := json.Marshal(a)
 	if err == nil {
-		err = atomicfile.Replace(filepath.Join(r.o.Data, appliedFile), text)
+		err = fileutil.ReplaceAtomically(filepath.Join(r.o.Data, appliedFile), text)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot record which configuration the node has applied: %w", err)
@@ -403,7 +400,7 @@ func (r *Rollout) recordApplied(a appliedRecord) error {
 
 // provenance returns the comment that says where a file's shared part came from.
 func provenance(x control.Item) string {
-	return scope.StoredSource + fmt.Sprintf("configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), authorName(x))
+	return config.StoredProvenancePrefix + fmt.Sprintf("configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), authorName(x))
 }
 
 // authorName returns who stored the configuration x, as one word and without the note that marks a rollback.
@@ -413,7 +410,7 @@ func authorName(x control.Item) string {
 
 // lastApplied reads appliedFile. If it is missing or unreadable it returns the zero value, so the newest push
 // is applied again.
-func (r *Rollout) lastApplied() (t appliedRecord) {
+func (r *Manager) lastApplied() (t appliedRecord) {
 	text, err := os.ReadFile(filepath.Join(r.o.Data, appliedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return t
@@ -429,20 +426,20 @@ func (r *Rollout) lastApplied() (t appliedRecord) {
 }
 
 // Differs reports whether the running configuration differs from the latest push, which the node should run.
-func (r *Rollout) Differs() bool {
+func (r *Manager) Differs() bool {
 	newest := r.current(r.history())
 	return newest.Number != 0 && newest.Label != r.runningDigest()
 }
 
 // runningDigest returns the digest of the running configuration.
-func (r *Rollout) runningDigest() string {
+func (r *Manager) runningDigest() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.running.Digest
 }
 
 // RunningText returns the shared part of the running configuration, which the file may no longer hold.
-func (r *Rollout) RunningText() ([]byte, error) {
+func (r *Manager) RunningText() ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.running.Text == nil {

@@ -9,7 +9,7 @@ import (
 
 // A damaged record of the applied configuration must not block pushes.
 func TestDamagedAppliedFileIsTolerated(t *testing.T) {
-	r := &Rollout{o: Options{Data: t.TempDir(), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}}
+	r := &Manager{o: Options{Data: t.TempDir(), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}}
 	file := filepath.Join(r.o.Data, appliedFile)
 	for text, want := range map[string]uint64{`{"number":7}`: 7, `{"number":7`: 0, "\x00\x00\x00": 0} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/node/rules"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/node/compile"
 )
 
 // summarize names the settings and files in which the configuration x differs from its predecessor, and caches that
 // for List. It returns "" if they cannot be compared.
-func (r *Rollout) summarize(ctx context.Context, h *history, x control.Item) string {
+func (r *Manager) summarize(ctx context.Context, h *history, x control.Item) string {
 	if text, ok := r.summaries.Load(x.Number); ok {
 		return text.(string)
 	}
@@ -34,7 +34,7 @@ func (r *Rollout) summarize(ctx context.Context, h *history, x control.Item) str
 }
 
 // changesBetween returns the names of the settings and files that differ between two stored configurations.
-func (r *Rollout) changesBetween(ctx context.Context, x, y control.Item) ([]string, error) {
+func (r *Manager) changesBetween(ctx context.Context, x, y control.Item) ([]string, error) {
 	before, err := r.loadItem(ctx, x)
 	if err != nil {
 		return nil, err
@@ -43,12 +43,12 @@ func (r *Rollout) changesBetween(ctx context.Context, x, y control.Item) ([]stri
 	if err != nil {
 		return nil, err
 	}
-	changed, _, err := rules.Changes(before.Text, after.Text)
+	changed, _, err := compile.Changes(before.Text, after.Text)
 	if err != nil || r.o.Witness {
-		return rules.Places(changed), err
+		return compile.Places(changed), err
 	}
 	var names []string
-	for _, place := range rules.Places(changed) {
+	for _, place := range compile.Places(changed) {
 		entry := strings.SplitAfter(place, "]")[0] // a list entry stands for all its keys
 		if entry != config.PushedFilesKey {
 			names = append(names, entry)
@@ -63,7 +63,7 @@ func (r *Rollout) changesBetween(ctx context.Context, x, y control.Item) ([]stri
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range fileset.Changed(old, fresh) {
+	for _, name := range store.ChangedFiles(old, fresh) {
 		names = append(names, "file "+name)
 	}
 	return names, nil
@@ -87,7 +87,7 @@ const (
 )
 
 // retention returns how many configurations to retain when one with this content is added.
-func (r *Rollout) retention(content []byte) int {
+func (r *Manager) retention(content []byte) int {
 	var total int64
 	seen := map[string]bool{}
 	for _, x := range r.history().configs {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config/scope"
+	"quorumta/config"
 )
 
 // A trial ends in two steps: one node records the decision, and any node that sees a rejection then pushes the
@@ -20,13 +20,13 @@ const (
 	watchInterval = 500 * time.Millisecond
 	// rollbackStepTimeout limits one step of a rollback, since the leader may have died.
 	rollbackStepTimeout = 2 * time.Second
-	// maxTrialSetup is how many seconds a trial reserves the history for its configuration. A push gives up
+	// maxTrialSetupSeconds is how many seconds a trial reserves the history for its configuration. A push gives up
 	// after half of that.
-	maxTrialSetup = 30
+	maxTrialSetupSeconds = 30
 )
 
 // storeTrial replaces the item before with one for the label. It fails if another node replaced it first.
-func (r *Rollout) storeTrial(ctx context.Context, l trialLabel, by string, content []byte, before control.Item) error {
+func (r *Manager) storeTrial(ctx context.Context, l trialLabel, by string, content []byte, before control.Item) error {
 	label, err := json.Marshal(l)
 	if err != nil {
 		return err
@@ -35,10 +35,10 @@ func (r *Rollout) storeTrial(ctx context.Context, l trialLabel, by string, conte
 }
 
 // pushOnTrial stores a trial, and then the configuration x that it describes. No other trial may be running.
-func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushRequest, x control.Item, shared scope.Part) error {
-	if t := &h.trial; t.After == h.last.Number && t.State == stateOpen && t.Digest != x.Label && r.o.Now().Unix() < t.Since+maxTrialSetup {
+func (r *Manager) pushOnTrial(ctx context.Context, h *history, q *api.PushRequest, x control.Item, shared config.Part) error {
+	if t := &h.trial; t.After == h.last.Number && t.State == stateUnconfirmed && t.Digest != x.Label && r.o.Now().Unix() < t.Since+maxTrialSetupSeconds {
 		// Replacing that trial would leave its configuration without a rollback.
-		return fmt.Errorf("another push with --confirm is in progress or has just failed; try again in %d seconds", maxTrialSetup)
+		return fmt.Errorf("another push with --confirm is in progress or has just failed; try again in %d seconds", maxTrialSetupSeconds)
 	}
 	confirmed, err := r.textOf(ctx, r.current(h))
 	if err == nil {
@@ -51,12 +51,12 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	if err != nil {
 		return fmt.Errorf("cannot replay recent mail through the new configuration: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxTrialSetup*time.Second/2)
+	ctx, cancel := context.WithTimeout(ctx, maxTrialSetupSeconds*time.Second/2)
 	defer cancel()
 	now := r.o.Now().Unix()
 	l := trialLabel{
 		Digest: x.Label, After: h.last.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, newlyRejected),
-		Most: api.Shares{
+		Most: api.FailureRatios{
 			Refused:     maxFailureRate(predicted.Before.Refused, predicted.After.Refused),
 			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
 		},
@@ -74,7 +74,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 }
 
 // Confirm confirms the configuration on trial, or rolls it back if q.Back is set.
-func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Unconfirmed, error) {
+func (r *Manager) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.UnconfirmedPush, error) {
 	if err := r.refuseInFileMode(); err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 	case u != nil && u.RollbackReason != "":
 		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", u.Number, u.RollbackReason)
 	case !h.onTrial() && q.Ensure && !q.Rollback && h.newest.Number != 0 && (q.Number == 0 || q.Number == h.newest.Number):
-		return &api.Unconfirmed{Number: h.newest.Number, Unchanged: true}, nil
+		return &api.UnconfirmedPush{Number: h.newest.Number, Unchanged: true}, nil
 	case !h.onTrial():
 		return nil, errors.New("no configuration is awaiting confirmation")
 	case q.Number != 0 && q.Number != t.pushed.Number:
@@ -116,7 +116,7 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 const viaNode = " via "
 
 // rejectTrial records in the cluster that a trial must be rolled back. by ends with this node's name.
-func (r *Rollout) rejectTrial(ctx context.Context, t trial, by, reason string) error {
+func (r *Manager) rejectTrial(ctx context.Context, t trial, by, reason string) error {
 	confirmed, err := r.o.Node.Content(ctx, t.item)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (r *Rollout) rejectTrial(ctx context.Context, t trial, by, reason string) e
 }
 
 // pushLastGood completes the rollback of a rejected trial.
-func (r *Rollout) pushLastGood(ctx context.Context, t trial) error {
+func (r *Manager) pushLastGood(ctx context.Context, t trial) error {
 	confirmed, err := r.loadItem(ctx, t.item)
 	if err != nil {
 		return err
@@ -135,10 +135,10 @@ func (r *Rollout) pushLastGood(ctx context.Context, t trial) error {
 }
 
 // endTrial rolls back the configuration on trial, and returns the resulting history.
-func (r *Rollout) endTrial(ctx context.Context, h *history, reason string) (*history, error) {
+func (r *Manager) endTrial(ctx context.Context, h *history, reason string) (*history, error) {
 	for number := h.newest.Number; h.onTrial() && h.newest.Number == number; h = r.history() {
 		var err error
-		if h.trial.State == stateOpen {
+		if h.trial.State == stateUnconfirmed {
 			err = r.rejectTrial(ctx, h.trial, r.o.Node.Name(), reason)
 		} else {
 			err = r.pushLastGood(ctx, h.trial)
@@ -157,7 +157,7 @@ func (r *Rollout) endTrial(ctx context.Context, h *history, reason string) (*his
 }
 
 // watchTrials rolls back trials when necessary, until ctx ends.
-func (r *Rollout) watchTrials(ctx context.Context) {
+func (r *Manager) watchTrials(ctx context.Context) {
 	logged := ""
 	for ctx.Err() == nil {
 		changed := r.o.Node.MapChanged()
@@ -183,7 +183,7 @@ const notConfirmedInTime = "it was not confirmed in time"
 
 // stepRollback performs the next step of a rollback if the deadline has passed, a failure rate is exceeded, or
 // the trial has been rejected.
-func (r *Rollout) stepRollback(ctx context.Context, h *history) error {
+func (r *Manager) stepRollback(ctx context.Context, h *history) error {
 	t, reason := h.trial, notConfirmedInTime
 	if h.awaitsConfirmation(r.o.Now()) {
 		if reason = r.clusterOutcomes(ctx, t.pushed.Number).exceededLimit(t.limits()); reason == "" {

@@ -10,12 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/config"
-	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
-	"quorumta/node/internal/credential"
+	"quorumta/config"
+	"quorumta/config/store"
 )
 
 const (
@@ -28,7 +26,7 @@ const (
 
 // userChange compares the credentials of a new version with the current ones.
 type userChange struct {
-	before, after credential.Files
+	before, after credentialFiles
 	// key is the key for fingerprints.
 	key []byte
 	// revoked is the content of item, the revokedItem.
@@ -37,7 +35,7 @@ type userChange struct {
 }
 
 // credentialsOf returns the credentials in the files of a version.
-func (r *Rollout) credentialsOf(ctx context.Context, shared scope.Part) (credential.Files, error) {
+func (r *Manager) credentialsOf(ctx context.Context, shared config.Part) (credentialFiles, error) {
 	if err := r.fetchFiles(ctx, shared.Files); err != nil {
 		return nil, err
 	}
@@ -45,20 +43,20 @@ func (r *Rollout) credentialsOf(ctx context.Context, shared scope.Part) (credent
 	if err != nil {
 		return nil, err
 	}
-	return credential.Read(f)
+	return readCredentials(f)
 }
 
 // currentVersion returns the newest stored version or, if the node's file decides, the one that it runs.
-func (r *Rollout) currentVersion(ctx context.Context, h *history) (scope.Part, error) {
+func (r *Manager) currentVersion(ctx context.Context, h *history) (config.Part, error) {
 	text, err := r.textOf(ctx, r.current(h))
 	if err != nil {
-		return scope.Part{}, err
+		return config.Part{}, err
 	}
-	return scope.ParseCached(r.o.Memo, text)
+	return config.ParseCached(r.o.Memo, text)
 }
 
 // compareUsers returns how a version changes the credentials. It needs a full node.
-func (r *Rollout) compareUsers(ctx context.Context, h *history, shared scope.Part) (c userChange, err error) {
+func (r *Manager) compareUsers(ctx context.Context, h *history, shared config.Part) (c userChange, err error) {
 	current, err := r.currentVersion(ctx, h)
 	if err != nil {
 		return c, err
@@ -80,7 +78,7 @@ func (r *Rollout) compareUsers(ctx context.Context, h *history, shared scope.Par
 }
 
 // guardUsers names the users that a valid version changes, and returns the reasons to refuse it.
-func (r *Rollout) guardUsers(ctx context.Context, h *history, q *api.PushRequest, shared scope.Part) (notes, reasons []string) {
+func (r *Manager) guardUsers(ctx context.Context, h *history, q *api.PushRequest, shared config.Part) (notes, reasons []string) {
 	if r.o.Witness {
 		if shared.Files != r.runningFiles() && r.o.Node.Map().Newest(revokedItem).Number != 0 {
 			reasons = append(reasons, "a witness cannot tell whether this configuration restores removed users; run the command on a full node")
@@ -92,21 +90,21 @@ func (r *Rollout) guardUsers(ctx context.Context, h *history, q *api.PushRequest
 		return nil, []string{"cannot tell whether this configuration restores removed users: " + err.Error()}
 	}
 	slices.Sort(c.revoked)
-	revived := slices.DeleteFunc(c.after.Without(c.before), func(x credential.Credential) bool {
+	revived := slices.DeleteFunc(c.after.Without(c.before), func(x credential) bool {
 		_, found := slices.BinarySearch(c.revoked, x.Fingerprint(c.key))
 		return !found
 	})
 	if len(revived) > 0 {
-		reasons = append(reasons, "this configuration restores the revoked credentials of "+credential.Names(revived)+"; --keep-users keeps the current ones")
+		reasons = append(reasons, "this configuration restores the revoked credentials of "+listUsers(revived)+"; --keep-users keeps the current ones")
 	}
 	if q.Own && !r.unpacks() && r.runningFiles() != "" && len(c.before.Accounts().Without(c.after.Accounts())) > 0 {
 		reasons = append(reasons, "the node's directory lacks users that the cluster has, and may be out of date; --keep-users keeps them")
 	}
-	return credential.Describe(c.before, c.after), reasons
+	return describeCredentialChanges(c.before, c.after), reasons
 }
 
 // RevokedUsers returns the users whose credentials in the files of f have been revoked, as far as this node knows.
-func (r *Rollout) RevokedUsers(f *config.File) (users []string) {
+func (r *Manager) RevokedUsers(f *config.File) (users []string) {
 	item := r.o.Node.Map().Newest(revokedItem)
 	if item.Number == 0 || r.o.Witness || f.PushedFiles == "" {
 		return nil
@@ -114,7 +112,7 @@ func (r *Rollout) RevokedUsers(f *config.File) (users []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
 	defer cancel()
 	content, err := r.o.Node.Content(ctx, item)
-	files, also := credential.Read(f)
+	files, also := readCredentials(f)
 	if err != nil || also != nil {
 		return nil // holding the files back would also hold back the removal of a user
 	}
@@ -130,16 +128,16 @@ func (r *Rollout) RevokedUsers(f *config.File) (users []string) {
 
 // recordRevocations stores the credentials that a version removes from its files, together with all earlier ones of
 // the same users. This precedes the commit: a record has no effect while its credential is still in use.
-func (r *Rollout) recordRevocations(ctx context.Context, h *history, by string, shared scope.Part) error {
+func (r *Manager) recordRevocations(ctx context.Context, h *history, by string, shared config.Part) error {
 	c, err := r.compareUsers(ctx, h, shared)
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(c.before, func(name string, _ []credential.Credential) bool {
+	maps.DeleteFunc(c.before, func(name string, _ []credential) bool {
 		_, kept := c.after[name]
 		return !kept // disabling a whole backend revokes nobody
 	})
-	accounts := map[credential.Credential]bool{}
+	accounts := map[credential]bool{}
 	fresh := map[string]bool{}
 	for _, x := range c.before.Without(c.after) {
 		accounts[x.Account()] = true
@@ -167,7 +165,7 @@ func (r *Rollout) recordRevocations(ctx context.Context, h *history, by string, 
 }
 
 // keepUsers returns a version like shared, but with the current content of its files of credentials.
-func (r *Rollout) keepUsers(ctx context.Context, h *history, shared scope.Part) (scope.Part, error) {
+func (r *Manager) keepUsers(ctx context.Context, h *history, shared config.Part) (config.Part, error) {
 	current, err := r.currentVersion(ctx, h)
 	if err != nil {
 		return shared, err
@@ -195,5 +193,5 @@ func (r *Rollout) keepUsers(ctx context.Context, h *history, shared scope.Part) 
 	if err != nil {
 		return shared, fmt.Errorf("cannot keep the current users: %w", err)
 	}
-	return scope.ParseCached(r.o.Memo, []byte(fileset.WithID(string(shared.Text), merged)))
+	return config.ParseCached(r.o.Memo, []byte(store.WithFileSetID(string(shared.Text), merged)))
 }

@@ -8,30 +8,29 @@ import (
 	"os"
 	"slices"
 
-	"quorumta/cluster/survey"
-	"quorumta/internal/config"
-	"quorumta/internal/config/scope"
-	"quorumta/internal/config/workingcopy"
+	"quorumta/cluster/health"
+	"quorumta/config"
+	"quorumta/config/store"
 )
 
 // With encryption on, a witness cannot read the stored configurations and takes no part in pushes (PROTOCOL 68). It
 // runs its own file.
 
 // restricted reports whether this node is such a witness.
-func (r *Rollout) restricted() bool { return r.o.Witness && r.o.Node.Map().Encrypted() }
+func (r *Manager) restricted() bool { return r.o.Witness && r.o.Node.Map().Encrypted() }
 
 // recipients returns the members that take part in a push.
-func (r *Rollout) recipients() []survey.Node {
+func (r *Manager) recipients() []health.NodeStatus {
 	m := r.o.Node.Map()
-	return slices.DeleteFunc(r.o.Node.Nodes(), func(n survey.Node) bool { return m.Restricted(n.Name) })
+	return slices.DeleteFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return m.Restricted(n.Name) })
 }
 
 // dropSecrets removes the secrets that earlier pushes, or the join, have left in a restricted witness's file and
 // in the saved copy. It never changes files that an administrator manages.
-func (r *Rollout) dropSecrets(ctx context.Context) error {
+func (r *Manager) dropSecrets(ctx context.Context) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	node, shared, err := scope.Read(r.o.File)
+	node, shared, err := config.ReadParts(r.o.File)
 	if err != nil {
 		return err
 	}
@@ -39,15 +38,15 @@ func (r *Rollout) dropSecrets(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.configuredMode() == ByFiles {
+	if r.configuredMode() == ModeFiles {
 		if len(secrets) > 0 {
 			return fmt.Errorf("%s contains %s; a witness needs no settings for mail, so remove them from %s", secrets[0].Key, secrets[0].What, r.o.File)
 		}
 		return nil
 	}
-	if _, saved, err := scope.Read(r.o.File + workingcopy.PreviousSuffix); err == nil {
+	if _, saved, err := config.ReadParts(r.o.File + store.PreviousSuffix); err == nil {
 		if old, _ := saved.Secrets(); len(old) > 0 {
-			if err := os.Remove(r.o.File + workingcopy.PreviousSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := os.Remove(r.o.File + store.PreviousSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}
@@ -58,9 +57,9 @@ func (r *Rollout) dropSecrets(ctx context.Context) error {
 	if shared, err = shared.ForWitness(); err != nil {
 		return err
 	}
-	text, _ := scope.Merge(node, shared, "as a witness needs it")
+	text, _ := config.MergeParts(node, shared, "as a witness needs it")
 	if _, err = config.LoadText(text, r.o.File, config.Options{Node: r.o.Node.Name()}); err == nil {
-		err = workingcopy.WriteLike(r.o.File, r.o.File, text)
+		err = store.WriteWithPermissionsOf(r.o.File, r.o.File, text)
 	}
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/system/stack"
+	"quorumta/internal/goroutine"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -26,7 +26,7 @@ const (
 	// MaxGroups and maxEntryBytes limit a shared entry. maxEntryBytes fits three parts of large messages: the
 	// log allows 1 MiB per entry, and sizes other than content are estimates.
 	MaxGroups     = 200
-	maxEntryBytes = 3*event.MaxPart + 16<<10
+	maxEntryBytes = 3*event.MaxPartBytes + 16<<10
 	// maxWaiting and maxWaitingBytes limit the groups that wait for an entry. New mail may use three quarters
 	// of each, which leaves capacity for the outcomes of queued mail.
 	maxWaiting      = 16384
@@ -67,7 +67,7 @@ type Verdict struct {
 
 // Definite reports whether the result is final. It is not after an error, or if the group was committed in a
 // later term than intended; the group may then be proposed again.
-func (v Verdict) Definite() bool { return v.Err == nil && v.Result != state.Late }
+func (v Verdict) Definite() bool { return v.Err == nil && v.Result != state.WrongTerm }
 
 // NotProposed reports whether nothing was proposed.
 func (v Verdict) NotProposed() bool { return errors.Is(v.Err, ErrNotProposed) }
@@ -224,7 +224,7 @@ func (w *Writer) onTimer() {
 
 // writeLoop commits entries until no group is ready.
 func (w *Writer) writeLoop() {
-	stack.Reserve()
+	goroutine.GrowStack()
 	for {
 		batch := w.nextBatch()
 		if len(batch) == 0 {
@@ -322,7 +322,7 @@ func estimateSize(g event.Group) int {
 			for _, r := range ev.Envelope.Recipients {
 				n += 32 + len(r.Address.Local) + len(r.Address.Domain) + len(r.Original)
 			}
-		case *event.Noted:
+		case *event.EntrySet:
 			n += len(ev.Value)
 		case *event.TotalsCopied:
 			for i := range ev.Rows {

@@ -67,7 +67,7 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 		add(&event.Released{})
 	}
 	for range 5 {
-		add(&event.BodyPart{Content: make([]byte, event.MaxPart)})
+		add(&event.BodyPart{Content: make([]byte, event.MaxPartBytes)})
 	}
 	close(h.gate)
 	h.running.Wait()
@@ -119,7 +119,7 @@ func TestFullOrClosedWriterRejectsGroups(t *testing.T) {
 }
 
 func TestLateAndUnknownVerdictsAreIndefinite(t *testing.T) {
-	late := Verdict{Result: state.Late}
+	late := Verdict{Result: state.WrongTerm}
 	if late.Definite() || late.NotProposed() || late.Error() == nil {
 		t.Errorf("Late verdict: Definite() = %v, NotProposed() = %v, Error() = %v, want false, false and an error", late.Definite(), late.NotProposed(), late.Error())
 	}
@@ -137,7 +137,7 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 	settled := 0
 	ev := PendingGroup{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}
 	part := PendingGroup{
-		Group: event.Group{ID: "a", Events: []event.Event{&event.BodyPart{Content: make([]byte, event.MaxPart)}}},
+		Group: event.Group{ID: "a", Events: []event.Event{&event.BodyPart{Content: make([]byte, event.MaxPartBytes)}}},
 		Settled: func(Verdict) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -148,7 +148,7 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 	for l.Enqueue(part) == nil {
 		accepted++
 	}
-	if maxInFlight := maxWaitingBytes/4*3/event.MaxPart + 1; accepted < maxInFlight-2 || accepted > maxInFlight {
+	if maxInFlight := maxWaitingBytes/4*3/event.MaxPartBytes + 1; accepted < maxInFlight-2 || accepted > maxInFlight {
 		t.Errorf("Enqueue() accepted %d parts, want about %d", accepted, maxInFlight)
 	}
 	if err := l.Enqueue(part); !errors.Is(err, ErrBusy) {
@@ -193,7 +193,7 @@ func TestOnlyFullEntriesAreProposedConcurrently(t *testing.T) {
 			t.Errorf("%d entries in flight for a few small groups, want 1", n)
 		}
 		for range 2 * flights {
-			add(&event.BodyPart{Content: make([]byte, event.MaxPart)})
+			add(&event.BodyPart{Content: make([]byte, event.MaxPartBytes)})
 		}
 		if n := inFlight(); n != flights {
 			t.Errorf("%d entries in flight for %d parts, want %d", n, 2*flights, flights)
@@ -293,7 +293,7 @@ func TestSizeEstimateBoundsEncodedSize(t *testing.T) {
 			a.Envelope.Recipients = append(a.Envelope.Recipients, mail.Recipient{
 				Address: mail.Address{Local: text, Domain: "example.com"}, Original: "rfc822;" + text})
 		}
-		note := &event.Noted{Key: "key", Value: strings.Repeat("v", event.MaxNoteValue)}
+		note := &event.EntrySet{Key: "key", Value: strings.Repeat("v", event.MaxEntryValueBytes)}
 		for _, e := range []event.Event{a, note} {
 			g := event.Group{ID: "a", Events: []event.Event{e}}
 			size := len(event.Encode(event.Entry{Groups: []event.Group{g}}))

@@ -16,9 +16,9 @@ import (
 // Sum is the digest of content up to the end of a part.
 type Sum = [32]byte
 
-// maxCached is the number of checksums in each of the cache's two generations, enough for a few seconds of
+// maxCachedChecksums is the number of checksums in each of the cache's two generations, enough for a few seconds of
 // mail.
-const maxCached = 4096
+const maxCachedChecksums = 4096
 
 // Digests caches a fast XXH3 checksum for each digest that this process has computed recently. Most mail is
 // delivered moments after it arrives, and can then be verified by the checksum alone. It is safe for
@@ -78,7 +78,7 @@ func (h *Hash) Sum() event.Digest {
 func (d *Digests) cacheChecksum(digest event.Digest, cheap uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.newer == nil || len(d.newer) >= maxCached {
+	if d.newer == nil || len(d.newer) >= maxCachedChecksums {
 		d.older = d.newer
 		d.newer = map[event.Digest]uint64{}
 	}
@@ -110,7 +110,7 @@ func (d *Digests) Match(content []byte, digest event.Digest) bool {
 // matches the digest. Otherwise it calls repair with the running digests of the parts already returned; repair
 // returns the correct last part, or the error for Read.
 func (d *Digests) Reader(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error), repair func(sums []Sum) ([]byte, error)) io.ReadCloser {
-	r := &reader{want: digest.Sum, parts: parts, load: load, repair: repair}
+	r := &partsReader{want: digest.Sum, parts: parts, load: load, repair: repair}
 	if cheap, ok := d.cachedChecksum(digest); ok {
 		// The running sums are then checksums, not digests. After a mismatch repair cannot verify the parts
 		// already returned, so the whole content must be read again.

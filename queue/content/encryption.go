@@ -7,8 +7,8 @@ import (
 	"io"
 	"slices"
 
-	"quorumta/cluster/pack"
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/compress"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -25,10 +25,10 @@ import (
 const chunkHeaderSize = event.ChunkOverhead - encryption.Overhead
 
 // Crypter encrypts and decrypts content. It is safe for concurrent use.
-type Crypter struct{ compressor *pack.Compressor }
+type Crypter struct{ compressor *compress.Compressor }
 
 // NewCrypter returns a Crypter.
-func NewCrypter() *Crypter { return &Crypter{compressor: pack.New()} }
+func NewCrypter() *Crypter { return &Crypter{compressor: compress.New()} }
 
 // HasContent reports whether an event carries message content.
 func HasContent(ev event.Event) bool {
@@ -88,23 +88,23 @@ func (c *Crypter) Decrypt(key *encryption.Key, id mail.MessageID, n uint32, stor
 	if err != nil || unpackedSize == 0 {
 		return part, err
 	}
-	part, err = c.compressor.Decompress(part, int(min(unpackedSize, event.MaxPart)))
+	part, err = c.compressor.Decompress(part, int(min(unpackedSize, event.MaxPartBytes)))
 	if err != nil {
 		return nil, errors.Join(encryption.ErrCorrupt, err)
 	}
 	return part, nil
 }
 
-// Reveal restores the private fields of an encrypted message, and returns its key for Decrypt. The key is nil if
+// DecryptPrivateFields restores the private fields of an encrypted message, and returns its key for Decrypt. The key is nil if
 // the message is not encrypted. It fails with encryption.ErrNoKey or encryption.ErrCorrupt, and then leaves a
 // unchanged. It modifies no memory that a copy of a shares.
-func Reveal(ring *encryption.Ring, a *event.Accepted) (*encryption.Key, error) {
+func DecryptPrivateFields(ring *encryption.Ring, a *event.Accepted) (*encryption.Key, error) {
 	if !a.Encrypted() {
 		return nil, nil
 	}
 	key, err := ring.Key(a.Encryption.Key)
 	if err == nil && a.Concealed() {
-		err = revealWith(key, a)
+		err = decryptPrivateFieldsWith(key, a)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot decrypt message %s: %w", a.ID, err)
@@ -112,8 +112,8 @@ func Reveal(ring *encryption.Ring, a *event.Accepted) (*encryption.Key, error) {
 	return key, nil
 }
 
-// revealWith decrypts the private fields of a.
-func revealWith(key *encryption.Key, a *event.Accepted) error {
+// decryptPrivateFieldsWith decrypts the private fields of a.
+func decryptPrivateFieldsWith(key *encryption.Key, a *event.Accepted) error {
 	private, err := cipherFor(key, a.ID).Open(a.Encryption.Private, privateLabel(a))
 	if err != nil {
 		return err
@@ -125,9 +125,9 @@ func revealWith(key *encryption.Key, a *event.Accepted) error {
 	return nil
 }
 
-// Concat returns a reader over the parts that load returns. It verifies nothing, so load must.
-func Concat(parts uint32, load func(n uint32) ([]byte, error)) io.ReadCloser {
-	return &reader{parts: parts, load: load}
+// ConcatParts returns a reader over the parts that load returns. It verifies nothing, so load must.
+func ConcatParts(parts uint32, load func(n uint32) ([]byte, error)) io.ReadCloser {
+	return &partsReader{parts: parts, load: load}
 }
 
 // cipherFor returns a message's cipher.

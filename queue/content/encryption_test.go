@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -35,7 +35,7 @@ func privateMessage() *event.Accepted {
 	return &event.Accepted{
 		ID: testID(1), Content: text, Size: int64(len(text)), Digest: event.Digest{Sum: [32]byte([]byte(strings.Repeat("secret..", 4))), By: event.BLAKE3},
 		Header: []mail.HeaderEdit{{Put: "Subject: secret\r\n"}}, Inputs: "h:Subject=secret",
-		Application: event.Application{Name: "shop", Said: event.Key([]byte("secret..secret.."))},
+		Application: event.Application{Name: "shop", Said: event.DedupKey([]byte("secret..secret.."))},
 		Treatments:  []event.PolicyAction{{Hold: true}, {Handling: mail.Handling{Add: []string{"X-Was: secret"}}}},
 	}
 }
@@ -53,10 +53,10 @@ func TestEncryptionRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := entry.Groups[0].Events[0].(*event.Accepted)
-		if _, err := Reveal(nil, a); !errors.Is(err, encryption.ErrNoKey) {
+		if _, err := DecryptPrivateFields(nil, a); !errors.Is(err, encryption.ErrNoKey) {
 			t.Errorf("Reveal() without the key = %v, want ErrNoKey", err)
 		}
-		key, err := Reveal(ring, a)
+		key, err := DecryptPrivateFields(ring, a)
 		if err == nil {
 			a.Content, err = c.Decrypt(key, a.ID, 0, a.Content)
 		}
@@ -97,7 +97,7 @@ func TestMovedOrShortenedContentIsDetected(t *testing.T) {
 	} {
 		a := *g.Events[1].(*event.Accepted)
 		change(&a)
-		_, err := Reveal(ring, &a)
+		_, err := DecryptPrivateFields(ring, &a)
 		expect(what, err, encryption.ErrCorrupt)
 	}
 }
@@ -113,7 +113,7 @@ func TestStoredFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := entry.Groups[0].Events[0].(*event.Accepted)
-	key, err := Reveal(testRing(t), a)
+	key, err := DecryptPrivateFields(testRing(t), a)
 	if err == nil {
 		a.Content, err = NewCrypter().Decrypt(key, a.ID, 0, a.Content)
 	}

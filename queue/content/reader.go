@@ -7,8 +7,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// reader implements Digests.Reader and Concat. It is not safe for concurrent use.
-type reader struct {
+// partsReader implements Digests.Reader and ConcatParts. It is not safe for concurrent use.
+type partsReader struct {
 	want   Sum
 	parts  uint32
 	load   func(n uint32) ([]byte, error)
@@ -22,7 +22,7 @@ type reader struct {
 }
 
 // Read implements io.Reader.
-func (r *reader) Read(b []byte) (int, error) {
+func (r *partsReader) Read(b []byte) (int, error) {
 	for len(r.rest) == 0 && r.err == nil {
 		r.rest, r.err = r.nextPart()
 	}
@@ -35,7 +35,7 @@ func (r *reader) Read(b []byte) (int, error) {
 }
 
 // nextPart loads the next part. Before it returns the last one, it verifies the whole content.
-func (r *reader) nextPart() ([]byte, error) {
+func (r *partsReader) nextPart() ([]byte, error) {
 	n := r.next
 	if n == r.parts {
 		return nil, io.EOF
@@ -63,7 +63,7 @@ func (r *reader) nextPart() ([]byte, error) {
 }
 
 // Close implements io.Closer.
-func (r *reader) Close() error {
+func (r *partsReader) Close() error {
 	r.rest = nil
 	r.err = io.ErrClosedPipe
 	return nil

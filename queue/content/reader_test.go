@@ -129,13 +129,13 @@ func TestKnownDigests(t *testing.T) {
 
 func TestOldChecksumsAreEvicted(t *testing.T) {
 	var d Digests
-	for n := range 2*maxCached + 1 {
+	for n := range 2*maxCachedChecksums + 1 {
 		d.cacheChecksum(event.Digest{Sum: Sum{byte(n), byte(n >> 8)}}, uint64(n))
 	}
 	if _, ok := d.cachedChecksum(event.Digest{}); ok {
 		t.Error("the oldest checksum is still cached")
 	}
-	if n, ok := d.cachedChecksum(event.Digest{Sum: Sum{0, maxCached >> 8}}); !ok || n != maxCached {
+	if n, ok := d.cachedChecksum(event.Digest{Sum: Sum{0, maxCachedChecksums >> 8}}); !ok || n != maxCachedChecksums {
 		t.Error("a recent checksum is not cached")
 	}
 	if !d.Match([]byte("x"), sha("x")) || d.Match([]byte("y"), sha("x")) {

@@ -13,9 +13,9 @@ func AttemptOf(e Event) *Attempt {
 	return nil
 }
 
-// FirstAttempt counts the recipients that the event reports as delivered in a message's first attempt, and
+// CountFirstAttempt counts the recipients that the event reports as delivered in a message's first attempt, and
 // those deferred or failed in or before it.
-func FirstAttempt(e Event) (delivered, undelivered int) {
+func CountFirstAttempt(e Event) (delivered, undelivered int) {
 	if a := AttemptOf(e); a == nil || a.Number > 1 {
 		return 0, 0
 	}

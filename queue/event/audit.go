@@ -3,7 +3,7 @@ package event
 import (
 	"time"
 
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 )
 
 // AuditVersion is the first format version that allows Audited.

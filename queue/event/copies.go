@@ -7,11 +7,11 @@ import (
 	"quorumta/mail"
 )
 
-// copyRulePrefix starts the markers that CopyRule returns.
+// copyRulePrefix starts the markers that CopyRuleMarker returns.
 const copyRulePrefix = "(copies) "
 
-// CopyRule returns the marker in Accepted.Rules for a policy rule that has added a blind copy or a journal report.
-func CopyRule(name string) string { return copyRulePrefix + name }
+// CopyRuleMarker returns the marker in Accepted.Rules for a policy rule that has added a blind copy or a journal report.
+func CopyRuleMarker(name string) string { return copyRulePrefix + name }
 
 // CopyRules returns the names of the rules that have added a blind copy or a journal report.
 func (a *Accepted) CopyRules() (names []string) {

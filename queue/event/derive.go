@@ -19,9 +19,9 @@ const (
 	AsResend
 )
 
-// doubleBounceID starts the Message-ID of a double bounce. The mark is part of the content, so it
+// doubleBounceIDPrefix starts the Message-ID of a double bounce. The mark is part of the content, so it
 // survives a content filter or another relay that hands the message back.
-const doubleBounceID = "<double-bounce."
+const doubleBounceIDPrefix = "<double-bounce."
 
 // isDSNID reports whether id has the format of the Message-ID of our other DSNs, "<queueID.kind.microseconds@host>".
 func isDSNID(id string) bool {
@@ -48,7 +48,7 @@ func (a *Accepted) Derive(derivation Derivation, draft Accepted) *Accepted {
 			return nil
 		}
 		if a.Envelope.From.IsNull() || isDSNID(a.HeaderID) {
-			draft.HeaderID = doubleBounceID + strings.TrimPrefix(draft.HeaderID, "<")
+			draft.HeaderID = doubleBounceIDPrefix + strings.TrimPrefix(draft.HeaderID, "<")
 		}
 		draft.Cause = a.ID
 		draft.Assigned = a.Owner()
@@ -69,22 +69,22 @@ func (a *Accepted) Derive(derivation Derivation, draft Accepted) *Accepted {
 // IsDoubleBounce reports whether the message is a DSN about a message with the null sender. A client
 // that forges the mark only keeps the postmaster from learning that its own message failed.
 func (a *Accepted) IsDoubleBounce() bool {
-	return a.Envelope.From.IsNull() && strings.HasPrefix(a.HeaderID, doubleBounceID)
+	return a.Envelope.From.IsNull() && strings.HasPrefix(a.HeaderID, doubleBounceIDPrefix)
 }
 
-// QueueOnly in Accepted.Rules marks a message that merely waits for the next queue run, as with
+// QueueOnlyMarker in Accepted.Rules marks a message that merely waits for the next queue run, as with
 // "sendmail -odq". Its Due is no promise to the sender, so a retry may send it earlier.
-const QueueOnly = "(queue only)"
+const QueueOnlyMarker = "(queue only)"
 
-// LongLines in Accepted.Rules marks a message from a trusted client that has lines longer than 998
+// LongLinesMarker in Accepted.Rules marks a message from a trusted client that has lines longer than 998
 // octets. They are repaired on delivery unless the transport specifies otherwise.
-const LongLines = "(long lines)"
+const LongLinesMarker = "(long lines)"
 
-// RuleNames returns the names of the policy rules in rules, without QueueOnly, LongLines and the markers of
-// CopyRule.
+// RuleNames returns the names of the policy rules in rules, without QueueOnlyMarker, LongLinesMarker and the markers of
+// CopyRuleMarker.
 func RuleNames(rules []string) []string {
 	isMarker := func(name string) bool {
-		return name == QueueOnly || name == LongLines || strings.HasPrefix(name, copyRulePrefix)
+		return name == QueueOnlyMarker || name == LongLinesMarker || strings.HasPrefix(name, copyRulePrefix)
 	}
 	if !slices.ContainsFunc(rules, isMarker) {
 		return rules
@@ -95,7 +95,7 @@ func RuleNames(rules []string) []string {
 // NotBefore returns the release time that the sender requested (RFC 4865), or the zero time if
 // there is none. Nothing may be done with the message before then (PROTOCOL 59).
 func (a *Accepted) NotBefore() time.Time {
-	if a.Due.IsZero() || a.Cause != "" || slices.Contains(a.Rules, QueueOnly) {
+	if a.Due.IsZero() || a.Cause != "" || slices.Contains(a.Rules, QueueOnlyMarker) {
 		return time.Time{}
 	}
 	return a.Due

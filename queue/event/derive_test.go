@@ -19,7 +19,7 @@ func TestDerive(t *testing.T) {
 			t.Errorf("derivation %d has the release time %v", derivation, d.NotBefore())
 		}
 	}
-	origin.HeaderID = doubleBounceID + "forged@a.example>" // has no effect with a sender
+	origin.HeaderID = doubleBounceIDPrefix + "forged@a.example>" // has no effect with a sender
 	bounce := origin.Derive(AsDSN, Accepted{HeaderID: "<1@us.example>"})
 	double := bounce.Derive(AsDSN, Accepted{HeaderID: "<2@us.example>"})
 	if bounce.IsDoubleBounce() || !double.IsDoubleBounce() || double.Derive(AsDSN, Accepted{}) != nil {

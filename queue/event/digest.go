@@ -19,8 +19,8 @@ const (
 	BLAKE3 Hash = 1 // format version 6
 )
 
-// HashAt returns the hash function for new content at a format version.
-func HashAt(level int) Hash {
+// HashForVersion returns the hash function for new content at a format version.
+func HashForVersion(level int) Hash {
 	if level >= hashVersion {
 		return BLAKE3
 	}

@@ -46,7 +46,7 @@ func Downgrade(level int, g Group) Group {
 	if level >= DeadLettersVersion {
 		return g
 	}
-	g = withLinks(g, Notice{}, "")
+	g = withLinks(g, BounceLink{}, "")
 	g = withoutDelegations(g)
 	if level >= ApplicationsVersion {
 		return g
@@ -70,7 +70,7 @@ func Downgrade(level int, g Group) Group {
 			events[i] = &Released{By: e.By}
 		case *Removed: // older versions do not deduplicate
 			events[i] = &Removed{By: e.By, Why: e.Why}
-		case *Doubted: // without an attempt number it is rejected
+		case *InDoubt: // without an attempt number it is rejected
 			plain := *e
 			plain.Recalled = false
 			events[i] = &plain
@@ -96,7 +96,7 @@ func withoutApplicationFields(ev Event) Event {
 		if e.DKIM != "" {
 			return &Delivered{Recipients: e.Recipients, Attempt: e.Attempt}
 		}
-	case *Noted:
+	case *EntrySet:
 		plain := *e
 		plain.Budget = BudgetShared
 		return &plain

@@ -21,7 +21,7 @@ func TestNewErrorKindsAreDowngraded(t *testing.T) {
 		group := Group{ID: "0123456789abcdefghjk", Events: []Event{
 			&Deferred{Recipients: []uint32{1}, Error: kind}, &Failed{Recipients: []uint32{2}, Error: kind}, &Expired{Recipients: []uint32{3}, Error: kind},
 		}}
-		for level := 1; level <= Newest; level++ {
+		for level := 1; level <= NewestVersion; level++ {
 			want := kind
 			if late, ok := old[kind]; ok && level < 3 {
 				want = late
@@ -45,7 +45,7 @@ func TestNewErrorKindsAreDowngraded(t *testing.T) {
 // The relay's own releases can be recorded at every format version.
 func TestReleasedAtOlderLevels(t *testing.T) {
 	own := &Released{By: "a", Own: true}
-	for level := 1; level <= Newest; level++ {
+	for level := 1; level <= NewestVersion; level++ {
 		if RequiredVersion(own) > level {
 			t.Errorf("RequiredVersion(Released) is above format version %d", level)
 		}
@@ -62,22 +62,22 @@ func TestReleasedAtOlderLevels(t *testing.T) {
 // A message that got 451 can be removed at every format version, and is marked as recalled from version 7.
 func TestRemovedAtOlderLevels(t *testing.T) {
 	recalled := &Removed{By: "a", Why: "b", Recalled: true}
-	for level := 1; level <= Newest; level++ {
+	for level := 1; level <= NewestVersion; level++ {
 		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*Removed)
 		if RequiredVersion(recalled) > level || e.By != "a" || e.Why != "b" || e.Recalled != (level >= 7) {
 			t.Errorf("Downgrade(%d) = %+v, want Recalled only from version 7", level, e)
 		}
 	}
-	if level := RequiredVersion(&Accepted{Key: Key{1}}); level != 7 {
+	if level := RequiredVersion(&Accepted{Key: DedupKey{1}}); level != 7 {
 		t.Errorf("RequiredVersion(Accepted with a key) = %d, want 7", level)
 	}
 }
 
-// Members that do not support Doubted without an attempt get a form that they reject.
+// Members that do not support InDoubt without an attempt get a form that they reject.
 func TestDoubtedAtOlderLevels(t *testing.T) {
-	recalled := &Doubted{Recalled: true}
-	for level := 1; level <= Newest; level++ {
-		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*Doubted)
+	recalled := &InDoubt{Recalled: true}
+	for level := 1; level <= NewestVersion; level++ {
+		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*InDoubt)
 		if RequiredVersion(recalled) > level || e.Number != 0 || e.Recalled != (level >= 7) {
 			t.Errorf("Downgrade(%d) = %+v, want number 0, and Recalled only from version 7", level, e)
 		}
@@ -91,7 +91,7 @@ func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
 	group := Group{ID: "0123456789abcdefghjk", Events: []Event{&Expanded{
 		Recipient: 1, Router: "lists", Into: []Child{{Item: "|x"}}, Handling: mail.Handling{Data: marked, Vars: mail.Vars{{Name: "a", Text: "b"}}},
 	}}}
-	for level := 1; level <= Newest; level++ {
+	for level := 1; level <= NewestVersion; level++ {
 		want := "team a b,c"
 		if level >= 7 {
 			want = marked
@@ -124,7 +124,7 @@ func TestEventsRequiringFormatVersion8(t *testing.T) {
 
 // Events that version 8 members cannot apply require format version 9.
 func TestEventsRequiringFormatVersion9(t *testing.T) {
-	for _, e := range []Event{&Accepted{Keep: true}, &Accepted{Inputs: "size=1"}, &Accepted{Resent: Resent{By: "lena"}, Journal: true}, &Discarded{}} {
+	for _, e := range []Event{&Accepted{Keep: true}, &Accepted{Inputs: "size=1"}, &Accepted{Resent: ResendOrigin{By: "lena"}, Journal: true}, &Discarded{}} {
 		if level := RequiredVersion(e); level != 9 {
 			t.Errorf("RequiredVersion(%+v) = %d, want 9", e, level)
 		}
@@ -135,7 +135,7 @@ func TestEventsRequiringFormatVersion9(t *testing.T) {
 func TestDeliveredAtOlderLevels(t *testing.T) {
 	signed := &Delivered{Recipients: []uint32{1}, Attempt: Attempt{Host: "mx"}, DKIM: "s._domainkey.x.example"}
 	group := Group{Events: []Event{signed, signed}}
-	for level := 1; level <= Newest; level++ {
+	for level := 1; level <= NewestVersion; level++ {
 		for _, ev := range Downgrade(level, group).Events {
 			if e := ev.(*Delivered); RequiredVersion(signed) > level || len(e.Recipients) != 1 || e.Attempt.Host != "mx" || (e.DKIM != "") != (level >= 11) {
 				t.Errorf("Downgrade(%d) = %+v, want DKIM only from version 11", level, e)
@@ -149,7 +149,7 @@ func TestDeliveredAtOlderLevels(t *testing.T) {
 
 // Until the upgrade to format version 11 is finished, events are written exactly as version 10 wrote them.
 func TestVersion11FieldsAreRemoved(t *testing.T) {
-	for _, k := range []Kind{KindAccepted, KindDelivered, KindNoted} {
+	for _, k := range []Kind{KindAccepted, KindDelivered, KindEntrySet} {
 		text, err := os.ReadFile("testdata/older/" + k.String() + "_10.hex")
 		if err != nil {
 			t.Fatal(err)
@@ -162,7 +162,7 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 		if a, ok := downgraded.Events[0].(*Accepted); ok {
 			a.Encryption = Encryption{} // it cannot be removed, so RequiredVersion keeps such an event out of the log
 		}
-		if n, ok := downgraded.Events[0].(*Noted); ok {
+		if n, ok := downgraded.Events[0].(*EntrySet); ok {
 			if RequiredVersion(n) != 12 { // its condition cannot be removed either
 				t.Errorf("RequiredVersion() of a rewrite = %d, want 12", RequiredVersion(n))
 			}
@@ -207,7 +207,7 @@ func TestVersion13FieldsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := full(k)
-		if !reflect.DeepEqual(Downgrade(Newest, e.Groups[0]), full(k).Groups[0]) {
+		if !reflect.DeepEqual(Downgrade(NewestVersion, e.Groups[0]), full(k).Groups[0]) {
 			t.Errorf("Downgrade() removed a field of %s at the newest format version", k)
 		}
 		withoutRestriction(e)

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"quorumta/mail"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 )
 
 // ErrUnknownKind is returned for an event of a later format version. The replica must stop and be upgraded; it

@@ -19,7 +19,7 @@ import (
 	"pgregory.net/rapid"
 
 	"quorumta/mail"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew; only for a new version of the format")
@@ -369,7 +369,7 @@ func TestTimesAreWholeMilliseconds(t *testing.T) {
 }
 
 func TestKindNames(t *testing.T) {
-	if got := KindDoubted.String(); got != "in_doubt" {
+	if got := KindInDoubt.String(); got != "in_doubt" {
 		t.Errorf("KindDoubted.String() = %q, want in_doubt", got)
 	}
 	for _, k := range []Kind{0, Kind(len(kinds)), 255} {
@@ -386,7 +386,7 @@ func TestKindsRequireTheirFormatVersion(t *testing.T) {
 		switch k {
 		case KindSuspended, KindResumed:
 			want = 2
-		case KindExpanded, KindNoted, KindUnnoted, KindEdited:
+		case KindExpanded, KindEntrySet, KindEntryDeleted, KindEdited:
 			want = 3
 		case KindBounceReceived, KindComplaintReceived:
 			want = 8
@@ -394,10 +394,10 @@ func TestKindsRequireTheirFormatVersion(t *testing.T) {
 			want = 9
 		case KindAudited:
 			want = 11
-		case KindRequeued, KindBounceEnded, KindDismissed, KindTotalsCopied, KindTotalsArchived:
+		case KindResent, KindBounceCompleted, KindDismissed, KindTotalsCopied, KindTotalsArchived:
 			want = 12
 		}
-		if k.FormatVersion() != want || want > Newest {
+		if k.FormatVersion() != want || want > NewestVersion {
 			t.Errorf("%s.FormatVersion() = %d, want %d", k, k.FormatVersion(), want)
 		}
 	}
@@ -439,8 +439,8 @@ func TestPriorities(t *testing.T) {
 	for p := mail.LowestPriority; p <= mail.HighestPriority; p++ {
 		e := full(KindAccepted)
 		a := e.Groups[0].Events[0].(*Accepted)
-		a.Header, a.Treatments, a.Key, a.Application, a.Digest.By, a.Envelope.Priority = nil, nil, Key{}, Application{}, SHA256, p
-		a.JournalReport, a.Journal, a.Keep, a.Resent, a.Inputs, a.Encryption = "", false, false, Resent{}, "", Encryption{}
+		a.Header, a.Treatments, a.Key, a.Application, a.Digest.By, a.Envelope.Priority = nil, nil, DedupKey{}, Application{}, SHA256, p
+		a.JournalReport, a.Journal, a.Keep, a.Resent, a.Inputs, a.Encryption = "", false, false, ResendOrigin{}, "", Encryption{}
 		a.Envelope.RequireTLS, a.Envelope.TLSOptional, a.Envelope.DeliverBy = false, false, mail.DeliverBy{}
 		got, err := Decode(Encode(e))
 		if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.Priority != p {

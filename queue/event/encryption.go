@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 )
 
 // EncryptionVersion is the first format version that allows Accepted.Encryption and BodyPart.KeyID.
@@ -23,7 +23,7 @@ type Encryption struct {
 	// Key encrypts Private and all of the content.
 	Key encryption.KeyID `json:"Key,omitzero"`
 	// Private holds the fields that Accepted.TakePrivate removes, encrypted. It is nil in a copy of the event in
-	// which content.Reveal has restored them.
+	// which content.DecryptPrivateFields has restored them.
 	Private []byte `json:"Private,omitzero"`
 }
 
@@ -34,13 +34,13 @@ func (a *Accepted) Encrypted() bool { return a.Encryption.Key != 0 }
 // would lack its header edits.
 func (a *Accepted) Concealed() bool { return a.Encryption.Private != nil }
 
-// private holds the fields of an Accepted that quote the content, or that could confirm a guess about it. No
+// privateFields holds the fields of an Accepted that quote the content, or that could confirm a guess about it. No
 // event's effect on the state depends on them.
-type private struct {
+type privateFields struct {
 	digest      Digest
 	header      []mail.HeaderEdit
 	inputs      string
-	requestHash Key
+	requestHash DedupKey
 	added       []addedFields
 }
 
@@ -53,11 +53,11 @@ type addedFields struct {
 // TakePrivate clears the private fields and returns their encoding. It modifies no memory that a copy of the
 // event shares.
 func (a *Accepted) TakePrivate() []byte {
-	p := private{digest: a.Digest, header: a.Header, inputs: a.Inputs, requestHash: a.Application.Said}
+	p := privateFields{digest: a.Digest, header: a.Header, inputs: a.Inputs, requestHash: a.Application.Said}
 	a.Digest = Digest{}
 	a.Header = nil
 	a.Inputs = ""
-	a.Application.Said = Key{}
+	a.Application.Said = DedupKey{}
 	a.Treatments = slices.Clone(a.Treatments)
 	for i := range a.Treatments {
 		if h := &a.Treatments[i].Handling; len(h.Add) > 0 {
@@ -70,7 +70,7 @@ func (a *Accepted) TakePrivate() []byte {
 
 // RestorePrivate is the inverse of TakePrivate. After an error the event is unchanged.
 func (a *Accepted) RestorePrivate(encoded []byte) error {
-	var p private
+	var p privateFields
 	if err := codec.Decode(encoded, &p, describePrivate); err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func describeEncryption(f *codec.Fields, e *Encryption) {
 }
 
 // describePrivate encodes or decodes the private fields.
-func describePrivate(f *codec.Fields, p *private) {
+func describePrivate(f *codec.Fields, p *privateFields) {
 	f.Array(1, p.digest.Sum[:])
 	codec.Enum(f, 2, &p.digest.By, BLAKE3)
 	codec.List(f, 3, &p.header, describeHeaderEdit)

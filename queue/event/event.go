@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 )
 
 // Kind is an event's number in the encoding. A number is never reused.
@@ -14,39 +14,39 @@ type Kind uint8
 
 // The kinds of events.
 const (
-	KindBodyPart  Kind = 1
-	KindAccepted  Kind = 2
-	KindAbandoned Kind = 3
-	KindClaimed   Kind = 4
-	KindReturned  Kind = 5
-	KindDoubted   Kind = 6
-	KindDelivered Kind = 7
-	KindDeferred  Kind = 8
-	KindFailed    Kind = 9
-	KindExpired   Kind = 10
-	KindWarned    Kind = 11
-	KindExpanded  Kind = 12
-	KindHeld      Kind = 13
-	KindReleased  Kind = 14
-	KindRemoved   Kind = 15
-	KindRerouted  Kind = 16
-	KindBounced   Kind = 17
-	KindPruned    Kind = 18
-	KindSwept     Kind = 19
-	KindRetried   Kind = 20
-	KindRenewed   Kind = 21
-	KindSuspended Kind = 22
-	KindResumed   Kind = 23
-	KindNoted     Kind = 24
-	KindUnnoted   Kind = 25
-	KindEdited    Kind = 26
+	KindBodyPart     Kind = 1
+	KindAccepted     Kind = 2
+	KindAbandoned    Kind = 3
+	KindClaimed      Kind = 4
+	KindReturned     Kind = 5
+	KindInDoubt      Kind = 6
+	KindDelivered    Kind = 7
+	KindDeferred     Kind = 8
+	KindFailed       Kind = 9
+	KindExpired      Kind = 10
+	KindWarned       Kind = 11
+	KindExpanded     Kind = 12
+	KindHeld         Kind = 13
+	KindReleased     Kind = 14
+	KindRemoved      Kind = 15
+	KindRerouted     Kind = 16
+	KindBounced      Kind = 17
+	KindPruned       Kind = 18
+	KindSwept        Kind = 19
+	KindRetried      Kind = 20
+	KindRenewed      Kind = 21
+	KindSuspended    Kind = 22
+	KindResumed      Kind = 23
+	KindEntrySet     Kind = 24
+	KindEntryDeleted Kind = 25
+	KindEdited       Kind = 26
 
 	KindBounceReceived    Kind = 27
 	KindComplaintReceived Kind = 28
 	KindDiscarded         Kind = 29
 	KindAudited           Kind = 30
-	KindRequeued          Kind = 31
-	KindBounceEnded       Kind = 32
+	KindResent            Kind = 31
+	KindBounceCompleted   Kind = 32
 	KindDismissed         Kind = 33
 	KindTotalsCopied      Kind = 34
 	KindTotalsArchived    Kind = 35
@@ -123,7 +123,7 @@ type BodyPart struct {
 	Submitter Submitter
 	// N counts from 0. A repeated part is ignored.
 	N uint32
-	// Content is at most MaxPart bytes before encryption.
+	// Content is at most MaxPartBytes bytes before encryption.
 	Content []byte
 	// KeyID is the key that encrypts Content, and Size its length before. Both are 0 for plaintext. (Level 11.)
 	KeyID encryption.KeyID
@@ -160,7 +160,7 @@ type Accepted struct {
 	// Treatments are the per-recipient policy actions; later ones add to earlier ones. (Level 7.)
 	Treatments []PolicyAction `json:"Treatments"`
 	// Key is the deduplication key, or zero if the message is not deduplicated. (Level 7.)
-	Key Key `json:"Key"`
+	Key DedupKey `json:"Key"`
 	// Application is set for mail submitted through the API. (Level 7.)
 	Application Application `json:"Application"`
 	// JournalReport is the ID of this message's journal report, whose Accepted is in the same group and has
@@ -171,8 +171,8 @@ type Accepted struct {
 	// Keep retains the content after the message completes, until Discarded. (Level 9.)
 	Keep bool `json:"Keep"`
 	// Resent is set if an operator created this message by resending a completed one. (Level 9.)
-	Resent Resent `json:"Resent"`
-	// Inputs holds the other policy variables that the rules saw, encoded as policy.Inputs. It is "" unless a
+	Resent ResendOrigin `json:"Resent"`
+	// Inputs holds the other policy variables that the rules saw, encoded as policy.RecordedInput. It is "" unless a
 	// client sent the message. (Level 9.)
 	Inputs string `json:"Inputs"`
 	// Assigned is the application that a rule named, or that a derived message inherits; otherwise it is zero.
@@ -185,19 +185,19 @@ type Accepted struct {
 	OwnClient bool `json:"OwnClient,omitzero"`
 	// Omitted lists up to 50 recipients that the client named, but that were rejected or discarded. MoreOmitted counts
 	// the others. (Level 14.)
-	Omitted     []Omitted `json:"Omitted,omitzero"`
-	MoreOmitted uint32    `json:"MoreOmitted,omitzero"`
+	Omitted     []OmittedRecipient `json:"Omitted,omitzero"`
+	MoreOmitted uint32             `json:"MoreOmitted,omitzero"`
 }
 
-// Omitted is a recipient that the client named, but that is not in the envelope. Reply is "" if it was discarded.
-type Omitted struct {
+// OmittedRecipient is a recipient that the client named, but that is not in the envelope. Reply is "" if it was discarded.
+type OmittedRecipient struct {
 	Address string `json:"Address"`
 	Rule    string `json:"Rule"`
 	Reply   string `json:"Reply"`
 }
 
-// Resent records the original of a resent message, the operator and the reason.
-type Resent struct {
+// ResendOrigin records the original of a resent message, the operator and the reason.
+type ResendOrigin struct {
 	Of  mail.MessageID `json:"Of"`
 	By  string         `json:"By"`
 	Why string         `json:"Why"`
@@ -210,7 +210,7 @@ type Application struct {
 	// Name is the owner of the API key. The message's events are listed under it.
 	Name string `json:"Name"`
 	// Said is a hash of the request. Reusing Accepted.Key for a different request is an error.
-	Said Key `json:"Said"`
+	Said DedupKey `json:"Said"`
 	// Known is the minimum retention of the idempotency key.
 	Known time.Duration `json:"Known"`
 	// Tags are labels that the application attached to the message.
@@ -219,9 +219,9 @@ type Application struct {
 	Budgeted bool `json:"Budgeted"`
 }
 
-// Key is the deduplication key of a submission. A 128-bit hash is enough, because a deliberate collision harms
+// DedupKey is the deduplication key of a submission. A 128-bit hash is enough, because a deliberate collision harms
 // only the client that sends it.
-type Key [16]byte
+type DedupKey [16]byte
 
 // PolicyAction is a policy rule's action on some recipients. It also applies to the recipients that they expand
 // to.
@@ -272,9 +272,9 @@ type Returned struct {
 	Late bool `json:"Late,omitzero"`
 }
 
-// Doubted ends an attempt whose outcome cannot be determined: the final dot may have been sent. The recipients
+// InDoubt ends an attempt whose outcome cannot be determined: the final dot may have been sent. The recipients
 // are pending again.
-type Doubted struct {
+type InDoubt struct {
 	Number     uint32
 	Recipients []uint32
 	By         Process
@@ -359,7 +359,7 @@ type Failed struct {
 	Attempt    Attempt
 	Error      ErrorKind
 	// Notice names the bounces. (Level 12.)
-	Notice Notice
+	Notice BounceLink
 }
 
 // Expired fails recipients whose retry period is over.
@@ -368,7 +368,7 @@ type Expired struct {
 	Attempt    Attempt
 	Error      ErrorKind
 	// Notice names the bounces. (Level 12.)
-	Notice Notice
+	Notice BounceLink
 }
 
 // Warned records a delay warning. The Accepted of its DSN is in the same group.
@@ -450,7 +450,7 @@ type Bounced struct {
 	By  string `json:"By"`
 	Why string `json:"Why"`
 	// Notice names the bounces. (Level 12.)
-	Notice Notice `json:"Notice"`
+	Notice BounceLink `json:"Notice"`
 	// Recipients, if set, bounces only these. (Level 14.)
 	Recipients []uint32 `json:"Recipients,omitzero"`
 }
@@ -497,7 +497,7 @@ type Pruned struct {
 // time. (Level 9.)
 type Discarded struct {
 	Before time.Time
-	// Failed selects the messages that Notice.KeepFailed retains, instead of the others. (Level 13.)
+	// Failed selects the messages that BounceLink.KeepFailed retains, instead of the others. (Level 13.)
 	Failed bool
 }
 
@@ -530,5 +530,5 @@ type Resumed struct {
 	Why string `json:"Why,omitzero"`
 }
 
-// MaxPart is the maximum size of the Content of a BodyPart or an Accepted, before any encryption.
-const MaxPart = 256 << 10
+// MaxPartBytes is the maximum size of the Content of a BodyPart or an Accepted, before any encryption.
+const MaxPartBytes = 256 << 10

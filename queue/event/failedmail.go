@@ -3,15 +3,15 @@ package event
 import "slices"
 
 // failedMailVersion is the first format version that allows Discarded.Failed, and that stores Accepted.OwnClient,
-// Resent.Named and Notice.KeepFailed. Before it, Downgrade removes those three.
+// ResendOrigin.Named and BounceLink.KeepFailed. Before it, Downgrade removes those three.
 const failedMailVersion = 13
 
-// WithKeepFailed returns the group with Notice.KeepFailed set to keep in each failure. It does not modify the events
+// WithKeepFailed returns the group with BounceLink.KeepFailed set to keep in each failure. It does not modify the events
 // of g.
 func WithKeepFailed(g Group, keep bool) Group {
 	cloned := false
 	for i, ev := range g.Events {
-		notice, failure := NoticeOf(ev)
+		notice, failure := BounceLinkOf(ev)
 		if !failure || notice.KeepFailed == keep {
 			continue
 		}
@@ -20,7 +20,7 @@ func WithKeepFailed(g Group, keep bool) Group {
 			cloned = true
 		}
 		notice.KeepFailed = keep
-		g.Events[i] = withNotice(ev, notice)
+		g.Events[i] = withBounceLink(ev, notice)
 	}
 	return g
 }

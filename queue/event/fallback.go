@@ -1,5 +1,5 @@
 package event
 
-// FallbackQueue in Accepted.Rules marks a message that a node stored by itself before the cluster got it. RuleNames
+// FallbackQueueMarker in Accepted.Rules marks a message that a node stored by itself before the cluster got it. RuleNames
 // keeps it, so that the history shows it.
-const FallbackQueue = "(fallback queue)"
+const FallbackQueueMarker = "(fallback queue)"

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"quorumta/mail"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 )
 
 // The functions below define the wire format; each one both encodes and decodes. A field's number and type
@@ -44,7 +44,7 @@ func (e *Accepted) fields(f *codec.Fields) {
 	describeMessageID(f, 20, &e.JournalReport)
 	f.Bool(21, &e.Journal)
 	f.Bool(22, &e.Keep)
-	codec.Message(f, 23, &e.Resent, describeResent)
+	codec.Message(f, 23, &e.Resent, describeResendOrigin)
 	codec.String(f, 24, &e.Inputs)
 	codec.Message(f, 25, &e.Assigned, describeOwner)
 	codec.Message(f, 26, &e.Encryption, describeEncryption)
@@ -54,7 +54,7 @@ func (e *Accepted) fields(f *codec.Fields) {
 }
 
 // describeOmitted encodes or decodes an Omitted.
-func describeOmitted(f *codec.Fields, o *Omitted) {
+func describeOmitted(f *codec.Fields, o *OmittedRecipient) {
 	codec.String(f, 1, &o.Address)
 	codec.String(f, 2, &o.Rule)
 	codec.String(f, 3, &o.Reply)
@@ -66,8 +66,8 @@ func describeOwner(f *codec.Fields, a *mail.Application) {
 	codec.String(f, 2, &a.Name)
 }
 
-// describeResent encodes or decodes a Resent.
-func describeResent(f *codec.Fields, r *Resent) {
+// describeResendOrigin encodes or decodes a Resent.
+func describeResendOrigin(f *codec.Fields, r *ResendOrigin) {
 	describeMessageID(f, 1, &r.Of)
 	codec.String(f, 2, &r.By)
 	codec.String(f, 3, &r.Why)
@@ -98,7 +98,7 @@ func (e *Returned) fields(f *codec.Fields) {
 }
 
 // fields encodes or decodes the event.
-func (e *Doubted) fields(f *codec.Fields) {
+func (e *InDoubt) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Number)
 	f.Uint32s(2, &e.Recipients)
 	codec.Message(f, 3, &e.By, DescribeProcess)
@@ -129,7 +129,7 @@ func (e *Failed) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
-	codec.Message(f, 4, &e.Notice, describeNotice)
+	codec.Message(f, 4, &e.Notice, describeBounceLink)
 }
 
 // fields encodes or decodes the event.
@@ -137,7 +137,7 @@ func (e *Expired) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
-	codec.Message(f, 4, &e.Notice, describeNotice)
+	codec.Message(f, 4, &e.Notice, describeBounceLink)
 }
 
 // fields encodes or decodes the event.
@@ -192,7 +192,7 @@ func (e *Removed) fields(f *codec.Fields) {
 func (e *Bounced) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
-	codec.Message(f, 3, &e.Notice, describeNotice)
+	codec.Message(f, 3, &e.Notice, describeBounceLink)
 	f.Uint32s(4, &e.Recipients)
 }
 
@@ -234,7 +234,7 @@ func (e *Resumed) fields(f *codec.Fields) {
 }
 
 // fields encodes or decodes the event.
-func (e *Noted) fields(f *codec.Fields) {
+func (e *EntrySet) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.Key)
 	codec.String(f, 2, &e.Value)
 	f.Time(3, &e.Until)
@@ -246,7 +246,7 @@ func (e *Noted) fields(f *codec.Fields) {
 }
 
 // fields encodes or decodes the event.
-func (e *Unnoted) fields(f *codec.Fields) {
+func (e *EntryDeleted) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.Key)
 	f.Time(2, &e.Until)
 	codec.String(f, 3, &e.By)

@@ -7,39 +7,39 @@ var kinds = [...]struct {
 	name string
 	make func() Event
 }{
-	KindBodyPart:  {"body_part", func() Event { return new(BodyPart) }},
-	KindAccepted:  {"accepted", func() Event { return new(Accepted) }},
-	KindAbandoned: {"abandoned", func() Event { return new(Abandoned) }},
-	KindClaimed:   {"claimed", func() Event { return new(Claimed) }},
-	KindReturned:  {"returned", func() Event { return new(Returned) }},
-	KindDoubted:   {"in_doubt", func() Event { return new(Doubted) }},
-	KindDelivered: {"delivered", func() Event { return new(Delivered) }},
-	KindDeferred:  {"deferred", func() Event { return new(Deferred) }},
-	KindFailed:    {"failed", func() Event { return new(Failed) }},
-	KindExpired:   {"expired", func() Event { return new(Expired) }},
-	KindWarned:    {"warned", func() Event { return new(Warned) }},
-	KindExpanded:  {"expanded", func() Event { return new(Expanded) }},
-	KindHeld:      {"held", func() Event { return new(Held) }},
-	KindReleased:  {"released", func() Event { return new(Released) }},
-	KindRemoved:   {"removed", func() Event { return new(Removed) }},
-	KindRerouted:  {"rerouted", func() Event { return new(Rerouted) }},
-	KindBounced:   {"bounced", func() Event { return new(Bounced) }},
-	KindPruned:    {"pruned", func() Event { return new(Pruned) }},
-	KindSwept:     {"swept", func() Event { return new(Swept) }},
-	KindRetried:   {"retried", func() Event { return new(Retried) }},
-	KindRenewed:   {"renewed", func() Event { return new(Renewed) }},
-	KindSuspended: {"suspended", func() Event { return new(Suspended) }},
-	KindResumed:   {"resumed", func() Event { return new(Resumed) }},
-	KindNoted:     {"noted", func() Event { return new(Noted) }},
-	KindUnnoted:   {"unnoted", func() Event { return new(Unnoted) }},
-	KindEdited:    {"edited", func() Event { return new(Edited) }},
+	KindBodyPart:     {"body_part", func() Event { return new(BodyPart) }},
+	KindAccepted:     {"accepted", func() Event { return new(Accepted) }},
+	KindAbandoned:    {"abandoned", func() Event { return new(Abandoned) }},
+	KindClaimed:      {"claimed", func() Event { return new(Claimed) }},
+	KindReturned:     {"returned", func() Event { return new(Returned) }},
+	KindInDoubt:      {"in_doubt", func() Event { return new(InDoubt) }},
+	KindDelivered:    {"delivered", func() Event { return new(Delivered) }},
+	KindDeferred:     {"deferred", func() Event { return new(Deferred) }},
+	KindFailed:       {"failed", func() Event { return new(Failed) }},
+	KindExpired:      {"expired", func() Event { return new(Expired) }},
+	KindWarned:       {"warned", func() Event { return new(Warned) }},
+	KindExpanded:     {"expanded", func() Event { return new(Expanded) }},
+	KindHeld:         {"held", func() Event { return new(Held) }},
+	KindReleased:     {"released", func() Event { return new(Released) }},
+	KindRemoved:      {"removed", func() Event { return new(Removed) }},
+	KindRerouted:     {"rerouted", func() Event { return new(Rerouted) }},
+	KindBounced:      {"bounced", func() Event { return new(Bounced) }},
+	KindPruned:       {"pruned", func() Event { return new(Pruned) }},
+	KindSwept:        {"swept", func() Event { return new(Swept) }},
+	KindRetried:      {"retried", func() Event { return new(Retried) }},
+	KindRenewed:      {"renewed", func() Event { return new(Renewed) }},
+	KindSuspended:    {"suspended", func() Event { return new(Suspended) }},
+	KindResumed:      {"resumed", func() Event { return new(Resumed) }},
+	KindEntrySet:     {"noted", func() Event { return new(EntrySet) }},
+	KindEntryDeleted: {"unnoted", func() Event { return new(EntryDeleted) }},
+	KindEdited:       {"edited", func() Event { return new(Edited) }},
 
 	KindBounceReceived:    {"bounce_received", func() Event { return new(BounceReceived) }},
 	KindComplaintReceived: {"complaint_received", func() Event { return new(ComplaintReceived) }},
 	KindDiscarded:         {"discarded", func() Event { return new(Discarded) }},
 	KindAudited:           {"audited", func() Event { return new(Audited) }},
-	KindRequeued:          {"resent", func() Event { return new(Requeued) }},
-	KindBounceEnded:       {"bounce_ended", func() Event { return new(BounceEnded) }},
+	KindResent:            {"resent", func() Event { return new(Resent) }},
+	KindBounceCompleted:   {"bounce_ended", func() Event { return new(BounceCompleted) }},
 	KindDismissed:         {"dismissed", func() Event { return new(Dismissed) }},
 	KindTotalsCopied:      {"totals_copied", func() Event { return new(TotalsCopied) }},
 	KindTotalsArchived:    {"totals_archived", func() Event { return new(TotalsArchived) }},
@@ -53,7 +53,7 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Newest is the latest format version (level) that this binary supports. A member stops at an event of a later
+// NewestVersion is the latest format version (level) that this binary supports. A member stops at an event of a later
 // version, so such events are proposed only after every member supports them and the upgrade is finished.
 //   - 1 is the first release.
 //   - 4 and 5 add no events. From 4, nodes store large values in separate files; from 5, Raft appends use our
@@ -69,10 +69,10 @@ func (k Kind) String() string {
 //   - 13 adds the retention of all failed mail of our own clients, and shows resent mail to its application.
 //   - 14 adds operator actions on single recipients of a message, marks blind copies, and records dismissals,
 //     the reason for a release and the outcome of an attempt whose recipients were removed.
-const Newest = 14
+const NewestVersion = 14
 
 // ApplicationsVersion is the first format version that stores Accepted.Assigned, Application.Budgeted,
-// Noted.Budget and Delivered.DKIM. Before it, Downgrade removes them.
+// EntrySet.Budget and Delivered.DKIM. Before it, Downgrade removes them.
 const ApplicationsVersion = 11
 
 // RetainedContentVersion is the first format version that allows Accepted.Keep, Accepted.Resent, Accepted.Inputs and
@@ -91,7 +91,7 @@ const policyActionsVersion = 7
 // FormatVersion returns the format version that introduced the kind.
 func (k Kind) FormatVersion() int {
 	switch {
-	case k >= KindRequeued:
+	case k >= KindResent:
 		return DeadLettersVersion
 	case k >= KindAudited:
 		return AuditVersion
@@ -101,7 +101,7 @@ func (k Kind) FormatVersion() int {
 		return journalVersion
 	case k == KindExpanded:
 		return 3 // in its current form; earlier versions never proposed it
-	case k >= KindNoted:
+	case k >= KindEntrySet:
 		return 3
 	case k >= KindSuspended:
 		return 2
@@ -118,11 +118,11 @@ func RequiredVersion(e Event) int {
 		switch {
 		case a.Encrypted():
 			return EncryptionVersion
-		case a.Keep, a.Resent != (Resent{}), a.Inputs != "":
+		case a.Keep, a.Resent != (ResendOrigin{}), a.Inputs != "":
 			return RetainedContentVersion
 		case a.JournalReport != "", a.Journal:
 			return journalVersion
-		case len(a.Header)+len(a.Treatments) > 0, a.Key != (Key{}), a.Application.Name != "":
+		case len(a.Header)+len(a.Treatments) > 0, a.Key != (DedupKey{}), a.Application.Name != "":
 			return policyActionsVersion
 		case a.Digest.By != SHA256:
 			return hashVersion
@@ -133,7 +133,7 @@ func RequiredVersion(e Event) int {
 	if p, ok := e.(*BodyPart); ok && p.KeyID != 0 {
 		return EncryptionVersion
 	}
-	if n, ok := e.(*Noted); ok && n.Replaces != "" {
+	if n, ok := e.(*EntrySet); ok && n.Replaces != "" {
 		return rewriteVersion
 	}
 	if d, ok := e.(*Discarded); ok && d.Failed {
@@ -170,7 +170,7 @@ func (*Claimed) Kind() Kind { return KindClaimed }
 func (*Returned) Kind() Kind { return KindReturned }
 
 // Kind implements Event.
-func (*Doubted) Kind() Kind { return KindDoubted }
+func (*InDoubt) Kind() Kind { return KindInDoubt }
 
 // Kind implements Event.
 func (*Delivered) Kind() Kind { return KindDelivered }
@@ -227,10 +227,10 @@ func (*Resumed) Kind() Kind { return KindResumed }
 func (*Edited) Kind() Kind { return KindEdited }
 
 // Kind implements Event.
-func (*Noted) Kind() Kind { return KindNoted }
+func (*EntrySet) Kind() Kind { return KindEntrySet }
 
 // Kind implements Event.
-func (*Unnoted) Kind() Kind { return KindUnnoted }
+func (*EntryDeleted) Kind() Kind { return KindEntryDeleted }
 
 // Kind implements Event.
 func (*BounceReceived) Kind() Kind { return KindBounceReceived }

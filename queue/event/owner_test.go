@@ -15,7 +15,7 @@ func TestOwner(t *testing.T) {
 	}{
 		{"billing", Accepted{Assigned: mail.NamedApplication("billing"), Application: Application{Name: "shop"}, Client: api}},
 		{"shop", Accepted{Application: Application{Name: "shop"}, Client: api}},
-		{"shop", Accepted{Resent: Resent{Of: "x"}, Client: api}},
+		{"shop", Accepted{Resent: ResendOrigin{Of: "x"}, Client: api}},
 		{"login:shop", Accepted{Client: Client{IP: "192.0.2.1", Login: "Shop"}}},
 		{"login:root", Accepted{Client: Client{Login: "root"}}},
 		{"client:192.0.2.1", Accepted{Client: Client{IP: "192.0.2.1"}}},

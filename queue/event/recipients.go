@@ -42,7 +42,7 @@ func needsRecipientsVersion(ev Event) bool {
 // of g.
 func withoutRecipientsFields(g Group) Group {
 	for i, ev := range g.Events {
-		if plain := withoutRecipientsMarks(ev); plain != ev {
+		if plain := eventWithoutRecipientsFields(ev); plain != ev {
 			g.Events = slices.Clone(g.Events)
 			g.Events[i] = plain
 		}
@@ -50,8 +50,8 @@ func withoutRecipientsFields(g Group) Group {
 	return g
 }
 
-// withoutRecipientsMarks returns a copy of ev without the optional fields of RecipientsVersion, or ev if it uses none.
-func withoutRecipientsMarks(ev Event) Event {
+// eventWithoutRecipientsFields returns a copy of ev without the optional fields of RecipientsVersion, or ev if it uses none.
+func eventWithoutRecipientsFields(ev Event) Event {
 	switch e := ev.(type) {
 	case *Accepted:
 		if e.HasCopies() || len(e.Omitted) > 0 || e.MoreOmitted > 0 {

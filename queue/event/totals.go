@@ -1,8 +1,8 @@
 package event
 
 import (
-	"quorumta/internal/system/totals"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
+	"quorumta/queue/totals"
 )
 
 // TotalsVersion is the first format version that allows Entry.Wall, TotalsCopied and TotalsArchived.

@@ -5,16 +5,16 @@ import (
 	"slices"
 
 	"quorumta/mail"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 )
 
-// DeadLettersVersion is the first format version that allows Requeued, BounceEnded and Dismissed, and that stores
+// DeadLettersVersion is the first format version that allows Resent, BounceCompleted and Dismissed, and that stores
 // a Notice and Removed.MergedInto. Before it, Downgrade removes those two.
 const DeadLettersVersion = 12
 
-// Notice links a failure to the bounces that report it, whose Accepted events are in the same group, and says
+// BounceLink links a failure to the bounces that report it, whose Accepted events are in the same group, and says
 // whether the message is retained.
-type Notice struct {
+type BounceLink struct {
 	Bounces IDList `json:"Bounces"`
 	// Retain keeps the message's content until the bounces have reached the sender.
 	Retain bool `json:"Retain"`
@@ -38,26 +38,26 @@ func (l IDList) IDs() []mail.MessageID {
 	return ids
 }
 
-// Requeued records that an operator has resent a message. It is the first event in the group that creates the
+// Resent records that an operator has resent a message. It is the first event in the group that creates the
 // copy, and is added to the history of the original, so that neither can happen without the other. (Level 12.)
-type Requeued struct {
+type Resent struct {
 	// Of is the original, and As the copy, which is in the same shard.
 	Of, As mail.MessageID
 	// Recipients are the recipients of the original to which the copy goes.
 	Recipients []uint32
-	// Once rejects the group if an earlier Requeued has one of the recipients.
+	// Once rejects the group if an earlier Resent has one of the recipients.
 	Once    bool
 	By, Why string
 }
 
-// BounceEnded records the result of a bounce for which the group's message is retained. Unless the bounce was
+// BounceCompleted records the result of a bounce for which the group's message is retained. Unless the bounce was
 // delivered, the message becomes a dead letter. (Level 12.)
-type BounceEnded struct {
+type BounceCompleted struct {
 	Bounce    mail.MessageID
 	Delivered bool
 }
 
-// Dismissed ends the retention that Notice.Retain began for the group's message. (Level 12.)
+// Dismissed ends the retention that BounceLink.Retain began for the group's message. (Level 12.)
 type Dismissed struct {
 	// By is the operator, or "" if the message has expired or is evicted.
 	By string `json:"By"`
@@ -68,8 +68,8 @@ type Dismissed struct {
 	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
-// NoticeOf returns the Notice of a Failed, Expired or Bounced event. It returns false for other events.
-func NoticeOf(ev Event) (Notice, bool) {
+// BounceLinkOf returns the Notice of a Failed, Expired or Bounced event. It returns false for other events.
+func BounceLinkOf(ev Event) (BounceLink, bool) {
 	switch e := ev.(type) {
 	case *Failed:
 		return e.Notice, true
@@ -78,13 +78,13 @@ func NoticeOf(ev Event) (Notice, bool) {
 	case *Bounced:
 		return e.Notice, true
 	}
-	return Notice{}, false
+	return BounceLink{}, false
 }
 
 // LinkReports returns an outcome's group with the IDs of its DSNs recorded in the events that cause them: in the
 // Notice of each failure, or in the Removed of a DSN that a merged one replaces. It does not modify the events of g.
 func LinkReports(g Group, retain bool) Group {
-	notice := Notice{Retain: retain}
+	notice := BounceLink{Retain: retain}
 	for _, ev := range g.Events {
 		switch e := ev.(type) {
 		case *Accepted:
@@ -100,10 +100,10 @@ func LinkReports(g Group, retain bool) Group {
 }
 
 // withLinks returns the group with every Notice and Removed.MergedInto replaced.
-func withLinks(g Group, notice Notice, mergedInto mail.MessageID) Group {
+func withLinks(g Group, notice BounceLink, mergedInto mail.MessageID) Group {
 	g.Events = slices.Clone(g.Events)
 	for i, ev := range g.Events {
-		g.Events[i] = withNotice(ev, notice)
+		g.Events[i] = withBounceLink(ev, notice)
 		if e, ok := ev.(*Removed); ok {
 			linked := *e
 			linked.MergedInto = mergedInto
@@ -113,8 +113,8 @@ func withLinks(g Group, notice Notice, mergedInto mail.MessageID) Group {
 	return g
 }
 
-// withNotice returns a copy of a failure event with its Notice replaced. It returns other events unchanged.
-func withNotice(ev Event, notice Notice) Event {
+// withBounceLink returns a copy of a failure event with its Notice replaced. It returns other events unchanged.
+func withBounceLink(ev Event, notice BounceLink) Event {
 	switch e := ev.(type) {
 	case *Failed:
 		linked := *e
@@ -132,8 +132,8 @@ func withNotice(ev Event, notice Notice) Event {
 	return ev
 }
 
-// describeNotice encodes or decodes a Notice.
-func describeNotice(f *codec.Fields, n *Notice) {
+// describeBounceLink encodes or decodes a Notice.
+func describeBounceLink(f *codec.Fields, n *BounceLink) {
 	codec.String(f, 1, &n.Bounces)
 	f.Bool(2, &n.Retain)
 	f.Bool(3, &n.KeepFailed)
@@ -148,10 +148,10 @@ func describeNotice(f *codec.Fields, n *Notice) {
 }
 
 // Kind implements Event.
-func (*Requeued) Kind() Kind { return KindRequeued }
+func (*Resent) Kind() Kind { return KindResent }
 
 // fields encodes or decodes the event.
-func (e *Requeued) fields(f *codec.Fields) {
+func (e *Resent) fields(f *codec.Fields) {
 	describeMessageID(f, 1, &e.Of)
 	describeMessageID(f, 2, &e.As)
 	f.Uint32s(3, &e.Recipients)
@@ -161,10 +161,10 @@ func (e *Requeued) fields(f *codec.Fields) {
 }
 
 // Kind implements Event.
-func (*BounceEnded) Kind() Kind { return KindBounceEnded }
+func (*BounceCompleted) Kind() Kind { return KindBounceCompleted }
 
 // fields encodes or decodes the event.
-func (e *BounceEnded) fields(f *codec.Fields) {
+func (e *BounceCompleted) fields(f *codec.Fields) {
 	describeMessageID(f, 1, &e.Bounce)
 	f.Bool(2, &e.Delivered)
 }

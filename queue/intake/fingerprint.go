@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -20,7 +20,7 @@ type Fingerprint struct {
 	// ownerHash selects the owner shard. It does not depend on the content.
 	ownerHash uint64
 	sum       hash.Hash // nil if key is already complete
-	key       event.Key
+	key       event.DedupKey
 	// blinding, if set, keeps the stored hash from confirming a guess about encrypted content. A message that is
 	// resubmitted after a key rotation is therefore not recognized.
 	blinding *encryption.Key
@@ -81,11 +81,11 @@ func NamedFingerprint(submitter, key string) *Fingerprint {
 // finish completes a fingerprint that does not depend on the content.
 func (f *Fingerprint) finish() {
 	f.ownerHash = hashPrefix(f.sum)
-	f.setKey(event.Key(f.sum.Sum(nil)))
+	f.setKey(event.DedupKey(f.sum.Sum(nil)))
 }
 
 // setKey makes key the result of Key.
-func (f *Fingerprint) setKey(key event.Key) {
+func (f *Fingerprint) setKey(key event.DedupKey) {
 	f.key = key
 	f.sum = nil
 }
@@ -99,9 +99,9 @@ func (f *Fingerprint) addRecipients(names []string) {
 }
 
 // successorKey returns the key of the message that is sent again after the one with the given key and ID has failed.
-func successorKey(key event.Key, failed mail.MessageID) event.Key {
+func successorKey(key event.DedupKey, failed mail.MessageID) event.DedupKey {
 	sum := sha256.Sum256(append(key[:], failed...))
-	return event.Key(sum[:])
+	return event.DedupKey(sum[:])
 }
 
 // add hashes the strings, each prefixed with its length.
@@ -132,14 +132,14 @@ func (f *Fingerprint) Write(content []byte) (int, error) {
 }
 
 // Key returns the deduplication key. Call it after all content has been written.
-func (f *Fingerprint) Key() event.Key {
+func (f *Fingerprint) Key() event.DedupKey {
 	switch {
 	case f == nil:
-		return event.Key{}
+		return event.DedupKey{}
 	case f.sum != nil && f.blinding != nil:
-		return event.Key(f.blinding.Blind(f.sum.Sum(nil)))
+		return event.DedupKey(f.blinding.Blind(f.sum.Sum(nil)))
 	case f.sum != nil:
-		return event.Key(f.sum.Sum(nil))
+		return event.DedupKey(f.sum.Sum(nil))
 	}
 	return f.key
 }

@@ -44,7 +44,7 @@ func TestFingerprints(t *testing.T) {
 	}
 	named := NamedFingerprint("ann", "x")
 	_, _ = named.Write([]byte("text"))
-	if named.Key() != NamedFingerprint("ann", "x").Key() || named.Key() == NamedFingerprint("bob", "x").Key() || named.Key() == (event.Key{}) {
+	if named.Key() != NamedFingerprint("ann", "x").Key() || named.Key() == NamedFingerprint("bob", "x").Key() || named.Key() == (event.DedupKey{}) {
 		t.Error("a named fingerprint must be nonzero and depend only on the client and key")
 	}
 }

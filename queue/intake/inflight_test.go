@@ -82,7 +82,7 @@ func TestLargeMessagesDoNotBlockSmallOnes(t *testing.T) {
 		}
 		var sessions sync.WaitGroup
 		for range 50 {
-			sessions.Go(func() { submit(4 * event.MaxPart) })
+			sessions.Go(func() { submit(4 * event.MaxPartBytes) })
 		}
 		time.Sleep(time.Second)
 		start := time.Now()

@@ -10,12 +10,11 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
-	"quorumta/queue/spool"
 )
 
 // Refusal is a reason why a message is not accepted. All of them produce a 4xx reply.
@@ -72,7 +71,7 @@ type Options struct {
 }
 
 // Clients tracks the replies to this node's clients, so that a message is not sent while its client may
-// resubmit it. unsettled.List implements it. It is safe for concurrent use.
+// resubmit it. unconfirmed.List implements it. It is safe for concurrent use.
 type Clients interface {
 	// Await is called before a message is proposed. Call decided once the reply is known.
 	Await(id mail.MessageID) (decided func())
@@ -86,7 +85,7 @@ type Intake struct {
 	meters         meters
 	partLimiter    inFlightLimiter // for parts
 	messageLimiter inFlightLimiter // for single-part messages, so that they do not wait behind large ones
-	spool          *spool.Pool
+	spool          *content.SpoolPool
 	buffers        bufferPool
 	latency        commitLatency
 	outage         outage
@@ -94,7 +93,7 @@ type Intake struct {
 
 // New returns an Intake with the given options.
 func New(o Options) *Intake {
-	return &Intake{o: o, meters: newMeters(o), spool: spool.NewPool(o.SpoolDir)}
+	return &Intake{o: o, meters: newMeters(o), spool: content.NewSpoolPool(o.SpoolDir)}
 }
 
 // meters are the intake's instruments.

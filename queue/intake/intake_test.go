@@ -21,9 +21,8 @@ import (
 	"quorumta/queue/batch"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
-	"quorumta/queue/spool"
 	"quorumta/queue/state"
-	"quorumta/queue/unsettled"
+	"quorumta/queue/unconfirmed"
 )
 
 // shards is a fake batch.Shards whose verdicts are scripted.
@@ -56,9 +55,9 @@ func (s *shards) options(t *testing.T) Options {
 		},
 		Submitter:     func() event.Submitter { return event.Submitter{Seq: seq.Add(1)} },
 		Spawn:         func(f func(context.Context)) bool { s.running.Go(func() { f(context.Background()) }); return true },
-		Clients:       unsettled.New(unsettled.Options{Spawn: func(func(context.Context)) bool { return false }}),
+		Clients:       unconfirmed.New(unconfirmed.Options{Spawn: func(func(context.Context)) bool { return false }}),
 		Digests:       new(content.Digests),
-		Level:         func() int { return event.Newest },
+		Level:         func() int { return event.NewestVersion },
 		SubmitWait:    30 * time.Second,
 		UploadTimeout: time.Hour,
 		SpoolDir:      t.TempDir(),
@@ -122,7 +121,7 @@ func TestASlowUploadIsRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shards{verdict: applied}
 		u := begin(t, s.options(t))
-		write(t, u, event.MaxPart+1)
+		write(t, u, event.MaxPartBytes+1)
 		for range 12 {
 			time.Sleep(5 * time.Minute)
 			write(t, u, 1)
@@ -136,9 +135,9 @@ func TestASlowUploadIsRenewed(t *testing.T) {
 	})
 }
 
-// A message of up to MaxPart bytes is one entry. A larger one is split into parts.
+// A message of up to MaxPartBytes bytes is one entry. A larger one is split into parts.
 func TestPartsBeginBeyondTheLargestEntry(t *testing.T) {
-	for size, parts := range map[int]int{event.MaxPart - 20: 0, event.MaxPart - 19: 2, 3*event.MaxPart - 20: 3} {
+	for size, parts := range map[int]int{event.MaxPartBytes - 20: 0, event.MaxPartBytes - 19: 2, 3*event.MaxPartBytes - 20: 3} {
 		s := &shards{verdict: applied}
 		u := begin(t, s.options(t))
 		write(t, u, size)
@@ -173,7 +172,7 @@ func TestMemoryOfAnUnknownOutcomeIsNotUsedAgain(t *testing.T) {
 	for _, letter := range []string{"a", "b", "c", "d", "e", "f", "g", "h"} {
 		u, err := n.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return nil })
 		if err == nil {
-			_, err = u.Write(bytes.Repeat([]byte(letter), 2*event.MaxPart))
+			_, err = u.Write(bytes.Repeat([]byte(letter), 2*event.MaxPartBytes))
 		}
 		if err == nil {
 			_, err = u.Commit(Submission{})
@@ -204,7 +203,7 @@ func TestWriteWaitsForTheShard(t *testing.T) {
 		written := make(chan struct{})
 		go func() {
 			defer close(written)
-			write(t, u, 10*event.MaxPart)
+			write(t, u, 10*event.MaxPartBytes)
 		}()
 		synctest.Wait()
 		if n := s.count(event.KindBodyPart); n != window {
@@ -240,7 +239,7 @@ func TestConcurrentUploadsWaitForCapacity(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				write(t, u, 4*event.MaxPart)
+				write(t, u, 4*event.MaxPartBytes)
 				if _, err := u.Commit(Submission{}); err != nil {
 					t.Error(err)
 				}
@@ -258,15 +257,15 @@ func TestCommittedPartsAreReleased(t *testing.T) {
 	s := &shards{verdict: applied}
 	u := begin(t, s.options(t))
 	defer u.Abort()
-	for range 2 * spool.MaxMemoryBytes / event.MaxPart {
-		write(t, u, event.MaxPart)
+	for range 2 * content.MaxSpoolMemoryBytes / event.MaxPartBytes {
+		write(t, u, event.MaxPartBytes)
 		s.mu.Lock()
 		s.events = nil
 		s.mu.Unlock()
 	}
 	u.placement.running.Wait()
-	if held := len(u.placement.committed) * event.MaxPart; held > spool.MaxMemoryBytes || held == 0 {
-		t.Errorf("%d MB of a %d MB message are in memory, want some but at most spool.Memory", held>>20, 2*spool.MaxMemoryBytes>>20)
+	if held := len(u.placement.committed) * event.MaxPartBytes; held > content.MaxSpoolMemoryBytes || held == 0 {
+		t.Errorf("%d MB of a %d MB message are in memory, want some but at most spool.Memory", held>>20, 2*content.MaxSpoolMemoryBytes>>20)
 	}
 }
 
@@ -320,12 +319,12 @@ func TestNothingIsLostOnTheWayToAnotherShard(t *testing.T) {
 				return batch.Verdict{Result: state.Applied}
 			}}
 			u := begin(t, s.options(t))
-			content := make([]byte, random.IntN(5*event.MaxPart))
+			content := make([]byte, random.IntN(5*event.MaxPartBytes))
 			for i := range content {
 				content[i] = byte(i / 1000)
 			}
 			for rest := bytes.Clone(content); len(rest) > 0; {
-				n := min(len(rest), random.IntN(2*event.MaxPart))
+				n := min(len(rest), random.IntN(2*event.MaxPartBytes))
 				if _, err := u.Write(rest[:n]); err != nil {
 					t.Fatal(err)
 				}
@@ -379,7 +378,7 @@ func TestFirstVerdictDeterminesFinalShard(t *testing.T) {
 		{"a part is unknown", refusing(event.KindBodyPart, batch.Verdict{Err: unknown}), 2, nil},
 		{"a part meets another upload", refusing(event.KindBodyPart, batch.Verdict{Result: state.Conflict}), 2, nil},
 		{"not proposed", refusing(event.KindAccepted, batch.Verdict{Err: batch.ErrBusy}), 2, nil},
-		{"the parts were swept", refusing(event.KindAccepted, batch.Verdict{Result: state.Missing}), 2, nil},
+		{"the parts were swept", refusing(event.KindAccepted, batch.Verdict{Result: state.MissingParts}), 2, nil},
 		{"the id is taken", refusing(event.KindAccepted, batch.Verdict{Result: state.Conflict}), 2, nil},
 		{"a defect", refusing(event.KindAccepted, batch.Verdict{Result: state.Malformed}), 0, ErrUnavailable},
 		{"abandoned", refusing(event.KindAccepted, batch.Verdict{Result: state.Abandoned}), 2, nil},
@@ -389,7 +388,7 @@ func TestFirstVerdictDeterminesFinalShard(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &shards{verdict: c.verdict}
 				u := begin(t, s.options(t))
-				write(t, u, 2*event.MaxPart)
+				write(t, u, 2*event.MaxPartBytes)
 				start := time.Now()
 				id, err := u.Commit(Submission{})
 				if !errors.Is(err, c.err) || id.Shard() != c.shard {
@@ -416,10 +415,10 @@ func TestMissingPartsAfterAnUnknownOutcome(t *testing.T) {
 			if tries++; tries == 1 {
 				return batch.Verdict{Err: errors.New("who knows")}
 			}
-			return batch.Verdict{Result: state.Missing}
+			return batch.Verdict{Result: state.MissingParts}
 		}}
 		u := begin(t, s.options(t))
-		write(t, u, 2*event.MaxPart)
+		write(t, u, 2*event.MaxPartBytes)
 		if id, err := u.Commit(Submission{}); err != nil || id.Shard() != 2 || s.count(event.KindAbandoned) == 0 {
 			t.Errorf("Commit() = %s, %v, want an ID of shard 2 after an Abandoned event", id, err)
 		}
@@ -436,7 +435,7 @@ func TestUploadFailsQuicklyWithoutAnotherShard(t *testing.T) {
 		s.placed = ErrDiskFull
 		s.mu.Unlock()
 		start := time.Now()
-		_, err := u.Write(make([]byte, 8*event.MaxPart))
+		_, err := u.Write(make([]byte, 8*event.MaxPartBytes))
 		if !errors.Is(err, ErrDiskFull) || time.Since(start) > 2*time.Second {
 			t.Errorf("Write() = %v after %v, want ErrDiskFull within 2s", err, time.Since(start))
 		}
@@ -461,7 +460,7 @@ func TestUploadWithoutSpoolCannotSwitchShards(t *testing.T) {
 			o := s.options(t)
 			o.SpoolDir = filepath.Join(o.SpoolDir, "none")
 			u := begin(t, o)
-			_, err := u.Write(make([]byte, spool.MaxMemoryBytes+1))
+			_, err := u.Write(make([]byte, content.MaxSpoolMemoryBytes+1))
 			if err == nil {
 				_, err = u.Commit(Submission{})
 			}
@@ -477,7 +476,7 @@ func TestUploadWithoutSpoolCannotSwitchShards(t *testing.T) {
 func TestAnAbortedUploadIsAbandoned(t *testing.T) {
 	s := &shards{verdict: applied}
 	u := begin(t, s.options(t))
-	write(t, u, 2*event.MaxPart)
+	write(t, u, 2*event.MaxPartBytes)
 	u.Abort()
 	u.Abort()
 	s.running.Wait()
@@ -505,7 +504,7 @@ func TestAbandonIsRetriedUntilCommitted(t *testing.T) {
 			return batch.Verdict{Result: state.Applied}
 		}}
 		u := begin(t, s.options(t))
-		write(t, u, 2*event.MaxPart)
+		write(t, u, 2*event.MaxPartBytes)
 		u.Abort()
 		s.running.Wait()
 		if n := s.count(event.KindAbandoned); n != 4 {
@@ -519,7 +518,7 @@ func TestStalledShardLeavesTimeForOthers(t *testing.T) {
 	for name, unresponsive := range map[string]struct {
 		kind event.Kind
 		size int
-	}{"a part": {event.KindBodyPart, 2 * event.MaxPart}, "all of it": {event.KindAccepted, 10}} {
+	}{"a part": {event.KindBodyPart, 2 * event.MaxPartBytes}, "all of it": {event.KindAccepted, 10}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var rejections atomic.Int32

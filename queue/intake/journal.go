@@ -72,11 +72,11 @@ func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.
 	}
 	written, err := u.Content()
 	if err == nil {
-		message := header.Edited(io.MultiReader(bytes.NewReader(u.prefix(a.ID)), written), a.Header)
+		message := header.ApplyEdits(io.MultiReader(bytes.NewReader(u.prefix(a.ID)), written), a.Header)
 		_, err = io.Copy(spoolWriter{r}, io.MultiReader(message, bytes.NewReader(frame.After)))
 	}
 	// The group may hold no more content than a single message (PROTOCOL 12).
-	if err == nil && r.placement.parts == 0 && len(a.Content)+len(r.placement.part) > event.MaxPart {
+	if err == nil && r.placement.parts == 0 && len(a.Content)+len(r.placement.part) > event.MaxPartBytes {
 		err = r.flush()
 	}
 	if err == nil {

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/timeutil"
+	"quorumta/internal/tracing"
 )
 
 // outage tracks a period in which no shard accepts mail. It is safe for concurrent use.
@@ -48,7 +48,7 @@ func (in *Intake) Ready(ctx context.Context) (shard uint16, err error) {
 			in.outage.end()
 			return shard, err
 		}
-		if in.outage.extend(time.Now()) >= moveTimeout || !ctxtime.Sleep(ctx, retryPause) {
+		if in.outage.extend(time.Now()) >= moveTimeout || !timeutil.Sleep(ctx, retryPause) {
 			return 0, err
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/batch"
+	"quorumta/queue/content"
 	"quorumta/queue/event"
-	"quorumta/queue/spool"
 	"quorumta/queue/state"
 )
 
@@ -24,11 +24,11 @@ func TestContentIsReadAgain(t *testing.T) {
 	}{
 		"nothing":            {size: 0},
 		"one piece":          {size: 100_000},
-		"a whole part":       {size: event.MaxPart},
-		"parts":              {size: 3*event.MaxPart + 5},
-		"on disk":            {size: spool.MaxMemoryBytes + 3*event.MaxPart + 5},
-		"turned away":        {size: 4*event.MaxPart + 5, rejects: true},
-		"turned away, disks": {size: spool.MaxMemoryBytes + 3*event.MaxPart, rejects: true},
+		"a whole part":       {size: event.MaxPartBytes},
+		"parts":              {size: 3*event.MaxPartBytes + 5},
+		"on disk":            {size: content.MaxSpoolMemoryBytes + 3*event.MaxPartBytes + 5},
+		"turned away":        {size: 4*event.MaxPartBytes + 5, rejects: true},
+		"turned away, disks": {size: content.MaxSpoolMemoryBytes + 3*event.MaxPartBytes, rejects: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
@@ -86,7 +86,7 @@ func TestContentFailsWithoutSpool(t *testing.T) {
 	o := s.options(t)
 	o.SpoolDir += "/none"
 	u := begin(t, o)
-	write(t, u, spool.MaxMemoryBytes+2*event.MaxPart)
+	write(t, u, content.MaxSpoolMemoryBytes+2*event.MaxPartBytes)
 	if _, err := u.Content(); !errors.Is(err, errNotSpooled) {
 		t.Errorf("Content() = %v, want errNotKept", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -24,7 +24,7 @@ type OwnerShards interface {
 	// awaits a leader. It does not block.
 	Home(f *Fingerprint) (shard uint16, ready bool)
 	// First asks the shard's leader for the message with the key, or "" if there is none.
-	First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error)
+	First(ctx context.Context, shard uint16, key event.DedupKey) (mail.MessageID, error)
 	// Earlier looks for the message in the fingerprint's former owner shards, and returns "" if none has it.
 	Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error)
 	// MayHaveFailed asks the shard's leader whether a recipient of the message has failed or was removed. It also
@@ -45,7 +45,7 @@ func (in *Intake) ownerShard(f *Fingerprint) (shard uint16, ready bool) {
 
 // canDeduplicate reports whether the cluster's format version allows deduplication keys.
 func (in *Intake) canDeduplicate() bool {
-	return event.RequiredVersion(&event.Accepted{Key: event.Key{1}}) <= in.o.Level()
+	return event.RequiredVersion(&event.Accepted{Key: event.DedupKey{1}}) <= in.o.Level()
 }
 
 // nextShard chooses the shard on which to retry the message. It waits for the owner shard, if there is one.
@@ -66,7 +66,7 @@ func (u *Upload) nextShard() (uint16, error) {
 		if _, err := u.intake.o.Place(nil); err != nil {
 			return 0, err // no shard accepts mail
 		}
-		if !ctxtime.Sleep(u.ctx, retryPause) {
+		if !timeutil.Sleep(u.ctx, retryPause) {
 			return 0, u.ctx.Err()
 		}
 	}
@@ -114,7 +114,7 @@ func (u *Upload) findInFormerOwners(retention time.Duration) (bool, error) {
 
 // resolveDuplicate looks up the original ID of a resubmitted message and discards the upload. If the original has
 // failed, it changes the key and returns errTryOtherShard instead.
-func (u *Upload) resolveDuplicate(key event.Key) error {
+func (u *Upload) resolveDuplicate(key event.DedupKey) error {
 	ctx, cancel := context.WithTimeout(u.ctx, u.intake.o.SubmitWait)
 	defer cancel()
 	for start := time.Now(); ; {
@@ -133,7 +133,7 @@ func (u *Upload) resolveDuplicate(key event.Key) error {
 			u.intake.meters.repeated.Add(u.ctx, 1)
 			u.intake.o.Log.Info("deduplicated a resubmitted message", "id", first)
 			return nil
-		case !ctxtime.Sleep(ctx, retryDelay(start)):
+		case !timeutil.Sleep(ctx, retryDelay(start)):
 			return fmt.Errorf("%w: cannot look up the ID of the original message: %w", ErrUnavailable, err)
 		}
 	}
@@ -141,7 +141,7 @@ func (u *Upload) resolveDuplicate(key event.Key) error {
 
 // findOriginal returns the key under which the upload is deduplicated, and the message that has this key, or "". It
 // passes over messages that have failed, because a client that repeats one of them expects a new attempt.
-func (u *Upload) findOriginal(ctx context.Context, key event.Key) (event.Key, mail.MessageID, error) {
+func (u *Upload) findOriginal(ctx context.Context, key event.DedupKey) (event.DedupKey, mail.MessageID, error) {
 	for range maxSuccessors {
 		first, err := u.intake.o.Homes.First(ctx, u.placement.shard, key)
 		if err != nil || first == "" || !u.fingerprint.inferred {
@@ -153,5 +153,5 @@ func (u *Upload) findOriginal(ctx context.Context, key event.Key) (event.Key, ma
 		}
 		key = successorKey(key, first)
 	}
-	return event.Key{}, "", nil
+	return event.DedupKey{}, "", nil
 }

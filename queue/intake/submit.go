@@ -8,7 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -41,7 +41,7 @@ type Submission struct {
 	// Journal is the message's journal report, or nil.
 	Journal *Journal
 	// Resent identifies the original of a resent message, if the format version allows it.
-	Resent event.Resent
+	Resent event.ResendOrigin
 	// Inputs are the policy variables, recorded if the format version allows it.
 	Inputs string
 	// Assigned is the application that a rule named or that a resent message inherits, recorded if the format
@@ -50,7 +50,7 @@ type Submission struct {
 	// OwnClient is event.Accepted.OwnClient, recorded if the format version allows it.
 	OwnClient bool
 	// Omitted and MoreOmitted are as in event.Accepted, and recorded if the format version allows it.
-	Omitted     []event.Omitted
+	Omitted     []event.OmittedRecipient
 	MoreOmitted uint32
 }
 
@@ -130,7 +130,7 @@ func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, report
 		}
 		unknown = unknown || !repeats
 		traceRetry(ctx, v.Error())
-		if ctxtime.Sleep(waiting, retryDelay(start)) {
+		if timeutil.Sleep(waiting, retryDelay(start)) {
 			continue
 		}
 		err := errTryOtherShard
@@ -156,12 +156,12 @@ func (in *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state
 	switch r {
 	case state.Applied, state.Duplicate:
 		return nil
-	case state.Repeated:
+	case state.Resubmitted:
 		return errDuplicate
 	case state.Abandoned:
 		return errAbandoned
-	case state.Conflict, state.Missing:
-		if unknown && r == state.Missing {
+	case state.Conflict, state.MissingParts:
+		if unknown && r == state.MissingParts {
 			return in.abandon(ctx, g)
 		}
 		return fmt.Errorf("%w: its queue ID is already in use, or part of its content is missing (result %q)", errTryOtherShard, r)
@@ -197,7 +197,7 @@ func (in *Intake) abandon(ctx context.Context, g event.Group) error {
 				return errAbandoned
 			}
 		}
-		if !ctxtime.Sleep(ctx, retryDelay(start)) {
+		if !timeutil.Sleep(ctx, retryDelay(start)) {
 			in.meters.unconfirmed.Add(ctx, 1)
 			in.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "step", "withdrawing the message", "error", v.Err)
 			in.o.Clients.Keep(a)

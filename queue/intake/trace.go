@@ -7,7 +7,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/tracing"
 	"quorumta/queue/event"
 )
 

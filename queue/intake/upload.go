@@ -9,14 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/errmark"
-	"quorumta/internal/system/tracing"
+	"quorumta/internal/errutil"
+	"quorumta/internal/timeutil"
+	"quorumta/internal/tracing"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
-	"quorumta/queue/spool"
 )
 
 const (
@@ -52,7 +51,7 @@ type Upload struct {
 	unresponsive map[uint16]bool // those of them that were unresponsive
 	// spool holds the first spooled bytes of the content, for a retry on another shard. It is nil if spooling
 	// failed.
-	spool   *spool.File
+	spool   *content.SpoolFile
 	spooled int64
 	err     error // what Write failed with, or errFinished
 
@@ -130,7 +129,7 @@ func (u *Upload) startOnShard(shard uint16) error {
 		shard:     shard,
 		id:        u.intake.o.Draw(shard),
 		submitter: u.intake.o.Submitter(),
-		digest:    u.intake.o.Digests.New(event.HashAt(u.intake.o.Level())),
+		digest:    u.intake.o.Digests.New(event.HashForVersion(u.intake.o.Level())),
 		touched:   time.Now(),
 		slots:     make(chan struct{}, window),
 	}
@@ -207,12 +206,12 @@ func (u *Upload) feed(content []byte) error {
 	p := u.placement
 	p.digest.Write(content)
 	for len(content) > 0 {
-		if len(p.part) == event.MaxPart {
+		if len(p.part) == event.MaxPartBytes {
 			if err := u.flush(); err != nil {
 				return err
 			}
 		}
-		n := min(len(content), event.MaxPart-len(p.part))
+		n := min(len(content), event.MaxPartBytes-len(p.part))
 		if more := len(p.part) + n; more > cap(p.part) && (p.parts > 0 || more > largeThreshold) {
 			p.part = append(u.intake.buffers.get(), p.part...)
 		}
@@ -338,7 +337,7 @@ func (u *Upload) move(cause error) error {
 			if !u.awaitShard(waiter) {
 				return asUnavailable(err)
 			}
-		case overdue || !ctxtime.Sleep(u.ctx, wait):
+		case overdue || !timeutil.Sleep(u.ctx, wait):
 			return asUnavailable(err)
 		}
 	}
@@ -428,7 +427,7 @@ func (u *Upload) commit(s Submission) error {
 				return u.finalError(err)
 			}
 		}
-		if attempt > fastRetries && !ctxtime.Sleep(u.ctx, retryPause) {
+		if attempt > fastRetries && !timeutil.Sleep(u.ctx, retryPause) {
 			return u.ctx.Err()
 		}
 		if err := u.move(err); err != nil {
@@ -440,7 +439,7 @@ func (u *Upload) commit(s Submission) error {
 // finalError returns the error for a message that no shard accepted.
 func (u *Upload) finalError(err error) error {
 	if errors.Is(err, errAbandoned) {
-		return errmark.With(errors.New("the submission was aborted because its commit could not be confirmed"), ErrCommitUnknown)
+		return errutil.Mark(errors.New("the submission was aborted because its commit could not be confirmed"), ErrCommitUnknown)
 	}
 	if _, now := u.intake.o.Place(nil); now != nil {
 		return now
@@ -487,7 +486,7 @@ func (u *Upload) discard() {
 		abandoned := event.Group{ID: p.id, Events: []event.Event{&event.Abandoned{Submitter: p.submitter}}}
 		// It may share an entry with a part, and fail with it.
 		for wait := 20 * time.Millisecond; !u.intake.o.Shards.Propose(ctx, p.shard, abandoned).Definite(); wait *= 2 {
-			if ctx.Err() != nil || !ctxtime.Sleep(closing, wait) {
+			if ctx.Err() != nil || !timeutil.Sleep(closing, wait) {
 				return
 			}
 		}

@@ -9,9 +9,8 @@ import (
 	"time"
 	"weak"
 
-	"quorumta/internal/system/ctxtime"
-	"quorumta/internal/system/rpc"
-	"quorumta/queue/call"
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -31,8 +30,8 @@ const (
 type Options struct {
 	// Node is this node's name.
 	Node    string
-	Members call.Members
-	Leaders call.Leaders
+	Members rpc.Members
+	Leaders rpc.Leaders
 	// Now is a monotonic clock.
 	Now func() time.Time
 	// LacksQuorum reports whether this node can commit to no shard.
@@ -161,7 +160,7 @@ func (nd *Node) awaitRefresh(ctx context.Context, tick <-chan time.Time) {
 		case <-ctx.Done():
 		case <-nd.hurried:
 		case <-nd.wakeup:
-		case <-time.After(ctxtime.UntilTick(refreshInterval)):
+		case <-time.After(timeutil.UntilAlignedTick(refreshInterval)):
 		}
 		return
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"quorumta/queue/call"
+	"quorumta/internal/rpc"
 	"slices"
 	"sync"
 	"testing"
@@ -55,8 +55,8 @@ func (w *testCluster) options(name string) Options {
 
 // nodeView is the cluster as one node sees it.
 type nodeView struct {
-	call.Members // nil: only the methods below are called
-	call.Leaders
+	rpc.Members // nil: only the methods below are called
+	rpc.Leaders
 	town *testCluster
 	name string
 }

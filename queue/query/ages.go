@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
@@ -26,19 +26,19 @@ var AgeBounds = [...]time.Duration{
 	160 * time.Minute, 320 * time.Minute, 640 * time.Minute, 1280 * time.Minute,
 }
 
-// Ages is a histogram of queued recipients by message age: one bucket for each of AgeBounds, and one for older
+// AgeHistogram is a histogram of queued recipients by message age: one bucket for each of AgeBounds, and one for older
 // messages.
-type Ages [len(AgeBounds) + 1]uint64
+type AgeHistogram [len(AgeBounds) + 1]uint64
 
 // Sum returns the total of all buckets.
-func (a Ages) Sum() (n uint64) {
+func (a AgeHistogram) Sum() (n uint64) {
 	for _, part := range a {
 		n += part
 	}
 	return n
 }
 
-func (a *Ages) add(o Ages) {
+func (a *AgeHistogram) add(o AgeHistogram) {
 	for i, n := range o {
 		a[i] += n
 	}
@@ -46,23 +46,23 @@ func (a *Ages) add(o Ages) {
 
 // The keys by which recipients can be grouped. The host is the one tried last, or "" if none has been tried.
 const (
-	ByDomain = "domain"
-	ByHost   = "host"
-	BySender = "sender"
+	byDomain = "domain"
+	byHost   = "host"
+	bySender = "sender"
 
 	byApplication = "application"
 )
 
-// Group is the age histogram of one domain, host, sender or application.
-type Group struct {
+// AgeGroup is the age histogram of one domain, host, sender or application.
+type AgeGroup struct {
 	Name string
-	Ages Ages
+	Ages AgeHistogram
 }
 
 // SelectionCounts holds the counts of the selected messages. Groups is sorted by recipient count, largest first.
 type SelectionCounts struct {
 	Totals
-	Groups []Group
+	Groups []AgeGroup
 }
 
 // agesRequest asks a shard to count the selected messages whose ID is greater than After.
@@ -78,17 +78,17 @@ func (r agesRequest) shardID() uint16 { return r.Shard }
 // agesResponse covers all messages up to and including Until. More is set if there are queued messages after
 // that.
 type agesResponse struct {
-	Totals Totals          `json:"totals"`
-	Groups map[string]Ages `json:"groups"`
-	Until  mail.MessageID  `json:"until"`
-	More   bool            `json:"more"`
+	Totals Totals                  `json:"totals"`
+	Groups map[string]AgeHistogram `json:"groups"`
+	Until  mail.MessageID          `json:"until"`
+	More   bool                    `json:"more"`
 	// By repeats the request's. Older versions omit it, and group by domain if they do not know the key.
 	By string `json:"by,omitempty"`
 }
 
 // serveAges counts one page of selected messages in this node's replica.
 func (qc *Client) serveAges(ctx context.Context, req agesRequest) (agesResponse, error) {
-	c := agesResponse{Groups: map[string]Ages{}, By: req.By}
+	c := agesResponse{Groups: map[string]AgeHistogram{}, By: req.By}
 	now := qc.o.Now()
 	matches, err := qc.compile(req.Selection, now)
 	if err != nil {
@@ -162,9 +162,9 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 		}
 		name := domain
 		switch req.By {
-		case ByHost:
+		case byHost:
 			name = r.Host
-		case BySender:
+		case bySender:
 			name = m.Accepted.Envelope.From.String()
 		case byApplication:
 			name = m.Accepted.Owner().String()
@@ -179,8 +179,8 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 // recipients by domain, host, sender or application.
 func (qc *Client) CountSelected(ctx context.Context, s Selection, by string) (SelectionCounts, error) {
 	var all SelectionCounts
-	if !slices.Contains([]string{"", ByDomain, ByHost, BySender, byApplication}, by) {
-		return all, fmt.Errorf("recipients can be grouped by %s, %s, %s or %s, but not by %q", ByDomain, ByHost, BySender, byApplication, by)
+	if !slices.Contains([]string{"", byDomain, byHost, bySender, byApplication}, by) {
+		return all, fmt.Errorf("recipients can be grouped by %s, %s, %s or %s, but not by %q", byDomain, byHost, bySender, byApplication, by)
 	}
 	if _, err := qc.compile(s, qc.o.Now()); err != nil {
 		return all, err
@@ -191,7 +191,7 @@ func (qc *Client) CountSelected(ctx context.Context, s Selection, by string) (Se
 	}
 	var (
 		mu     sync.Mutex // guards all, groups and errs
-		groups = map[string]Ages{}
+		groups = map[string]AgeHistogram{}
 		errs   []error
 		wg     sync.WaitGroup
 	)
@@ -226,9 +226,9 @@ func (qc *Client) CountSelected(ctx context.Context, s Selection, by string) (Se
 	wg.Wait()
 	slices.Sort(all.Stale)
 	for name, ages := range groups {
-		all.Groups = append(all.Groups, Group{name, ages})
+		all.Groups = append(all.Groups, AgeGroup{name, ages})
 	}
-	slices.SortFunc(all.Groups, func(a, b Group) int {
+	slices.SortFunc(all.Groups, func(a, b AgeGroup) int {
 		return cmp.Or(cmp.Compare(b.Ages.Sum(), a.Ages.Sum()), cmp.Compare(a.Name, b.Name))
 	})
 	return all, errors.Join(errs...)

@@ -26,11 +26,11 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		accept(3, "bank.example", "new.example")
 		for name, querier := range map[string]*Client{"with a replica": n.a, "without one": n.b} {
-			all, err := querier.CountSelected(t.Context(), Selection{}, ByDomain)
+			all, err := querier.CountSelected(t.Context(), Selection{}, byDomain)
 			if err != nil || all.Total != 3 || all.Due != 3 || len(all.Groups) != 2 {
 				t.Fatalf("%s: CountSelected() = %+v, %v, want 3 due messages in 2 groups", name, all, err)
 			}
-			if g := all.Groups[0]; g.Name != "new.example" || g.Ages != (Ages{1, 1, 9: 1}) {
+			if g := all.Groups[0]; g.Name != "new.example" || g.Ages != (AgeHistogram{1, 1, 9: 1}) {
 				t.Errorf("%s: first group = %+v, want new.example with one recipient each in buckets 0, 1 and 9", name, g)
 			}
 		}
@@ -38,8 +38,8 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 		if err != nil || len(owners.Groups) != 2 || owners.Groups[0].Name != "login:shop.example" || owners.Groups[0].Ages.Sum() != 3 {
 			t.Errorf("CountSelected() by application = %+v, %v, want 3 recipients of login:shop.example first", owners, err)
 		}
-		subset, err := n.a.CountSelected(t.Context(), Selection{Domain: "new.example", Sender: "shop.example", OlderThan: time.Hour}, BySender)
-		if err != nil || subset.Total != 1 || len(subset.Groups) != 1 || subset.Groups[0].Name != "a@shop.example" || subset.Groups[0].Ages != (Ages{9: 1}) {
+		subset, err := n.a.CountSelected(t.Context(), Selection{Domain: "new.example", Sender: "shop.example", OlderThan: time.Hour}, bySender)
+		if err != nil || subset.Total != 1 || len(subset.Groups) != 1 || subset.Groups[0].Name != "a@shop.example" || subset.Groups[0].Ages != (AgeHistogram{9: 1}) {
 			t.Errorf("CountSelected() for one domain = %+v, %v, want one old recipient under a@shop.example", subset, err)
 		}
 		if _, err := n.a.CountSelected(t.Context(), Selection{}, "colour"); err == nil {
@@ -57,7 +57,7 @@ func TestManyMessagesAreCountedInParts(t *testing.T) {
 		if part, err := n.a.serveAges(t.Context(), agesRequest{Shard: 1}); err != nil || !part.More || part.Totals.Total != maxCounted {
 			t.Errorf("serveAges() = %+v, %v, want maxCounted messages and More", part, err)
 		}
-		if all, err := n.a.CountSelected(t.Context(), Selection{}, ByHost); err != nil || all.Total != maxCounted+1 || all.Groups[0].Ages[0] != maxCounted+1 {
+		if all, err := n.a.CountSelected(t.Context(), Selection{}, byHost); err != nil || all.Total != maxCounted+1 || all.Groups[0].Ages[0] != maxCounted+1 {
 			t.Errorf("CountSelected() = %+v, %v, want maxCounted+1 messages", all, err)
 		}
 	})
@@ -77,7 +77,7 @@ func TestBusyLeaderIsNotReportedStale(t *testing.T) {
 			}, nil
 		}
 		n.a.o.Filter, n.b.o.Filter = slow, slow
-		all, err := n.b.CountSelected(t.Context(), Selection{If: "slow"}, ByDomain)
+		all, err := n.b.CountSelected(t.Context(), Selection{If: "slow"}, byDomain)
 		if err != nil || all.Total != messages || len(all.Stale) > 0 {
 			t.Errorf("CountSelected() = %d messages, stale %v, %v, want 100 and no stale shards", all.Total, all.Stale, err)
 		}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -211,16 +211,16 @@ func (r *appEventsResponse) events(shard uint16, application string) ([]Applicat
 	}
 	var list []ApplicationEvent
 	for _, e := range r.Events {
-		if h := histories[e.ID]; int(e.Record) < len(h) && submittedBy(h, application) { // otherwise expired, or another application's
+		if h := histories[e.ID]; int(e.Record) < len(h) && isSubmittedBy(h, application) { // otherwise expired, or another application's
 			list = append(list, ApplicationEvent{Shard: shard, ApplicationCursor: e.ApplicationCursor, History: h, Record: int(e.Record)})
 		}
 	}
 	return list, nil
 }
 
-// submittedBy reports whether the history belongs to a message from the application. The check is needed
+// isSubmittedBy reports whether the history belongs to a message from the application. The check is needed
 // because different applications can have the same index number.
-func submittedBy(history []state.Record, application string) bool {
+func isSubmittedBy(history []state.Record, application string) bool {
 	a, ok := history[0].Event.(*event.Accepted)
 	return ok && a.VisibleTo(application)
 }

@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 const callBacklog rpc.Method[countRequest, backlogResponse] = "queue.backlog"
@@ -110,9 +109,9 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 				one.Reply = r.Reply.String()
 			}
 		}
-		if m.Held || m.Suspended || r.Phase == roster.Held {
+		if m.Held || m.Suspended || r.Phase == state.Held {
 			one.Held = 1
-		} else if r.Phase == roster.Pending {
+		} else if r.Phase == state.Pending {
 			one.Next = r.Due
 		}
 		if one.Held == 0 && r.Error != event.ErrorNone {

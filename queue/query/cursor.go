@@ -8,7 +8,7 @@ import (
 	"sort"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -88,8 +88,8 @@ func (qc *Client) serveSinceCursor(_ context.Context, req cursorRequest) (cursor
 		req.End = timeline.Stamp(time.UnixMilli(req.End)).UnixMilli()
 	}
 	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
-		r = state.Raw(r) // cursors hold raw log timestamps
-		last := state.LastTime(r)
+		r = state.WithRawTimestamps(r) // cursors hold raw log timestamps
+		last := state.LastTimestamp(r)
 		until := last.UnixMilli()
 		if req.End != 0 {
 			until = min(until, req.End)
@@ -124,7 +124,7 @@ func (qc *Client) serveSinceCursor(_ context.Context, req cursorRequest) (cursor
 
 // scan reads the next page of the history, adds its records before until, and advances the cursor.
 func (n *cursorResponse) scan(r state.Reader, m *HistoryCursor, until int64) {
-	found, next := scan(r, Span{From: m.Next, Before: FirstID(time.UnixMilli(until).Add(idSkew)), Since: time.UnixMilli(m.From)})
+	found, next := scanHistories(r, Span{From: m.Next, Before: FirstID(time.UnixMilli(until).Add(idSkew)), Since: time.UnixMilli(m.From)})
 	for _, h := range found {
 		n.add(h, m, until)
 	}

@@ -48,9 +48,9 @@ func (qc *Client) Due(shard uint16, r state.Reader, now time.Time) uint64 {
 	t.mu.Unlock()
 	start := time.Now()
 	if known.count > maxExactDue && start.Before(known.until) {
-		return known.estimate(state.Count(r).Messages)
+		return known.estimate(state.ReadCounts(r).Messages)
 	}
-	messages := state.Count(r).Messages
+	messages := state.ReadCounts(r).Messages
 	count := state.CountDue(r, now)
 	ended := time.Now()
 	t.mu.Lock()

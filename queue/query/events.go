@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
@@ -21,8 +21,8 @@ const catchUpTimeout = 8 * time.Second
 // leader is reachable.
 var ErrIncomplete = errors.New("the newest events may be missing because this node's replica is behind or the shard has no leader; try again, or use another node")
 
-// source supplies a shard's records from a local or remote replica. It is not safe for concurrent use.
-type source interface {
+// recordSource supplies a shard's records from a local or remote replica. It is not safe for concurrent use.
+type recordSource interface {
 	// history calls f for each existing record, and reports whether the caller should continue.
 	history(ctx context.Context, f func(state.Record) bool) (bool, error)
 	// next waits for records applied after the history was read.
@@ -58,7 +58,7 @@ func (qc *Client) read(ctx context.Context, of readRequest, f func(state.Record)
 	if err != nil {
 		return err
 	}
-	var sources []source
+	var sources []recordSource
 	for _, shard := range shards {
 		of.Shard = shard
 		s, err := qc.open(ctx, of)
@@ -88,7 +88,7 @@ func (qc *Client) read(ctx context.Context, of readRequest, f func(state.Record)
 
 // open returns a local or remote source for a shard. A following source misses no record applied after this
 // call.
-func (qc *Client) open(ctx context.Context, r readRequest) (source, error) {
+func (qc *Client) open(ctx context.Context, r readRequest) (recordSource, error) {
 	if qc.hasReplica(r.Shard) {
 		return qc.openLocal(r), nil
 	}
@@ -96,8 +96,8 @@ func (qc *Client) open(ctx context.Context, r readRequest) (source, error) {
 }
 
 // openLocal returns a source that reads this node's replica.
-func (qc *Client) openLocal(r readRequest) *stream {
-	s := &stream{querier: qc, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
+func (qc *Client) openLocal(r readRequest) *localSource {
+	s := &localSource{querier: qc, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
 	if r.Follow {
 		s.follower = qc.o.Replicas.Follow(r.Shard)
 	}
@@ -119,13 +119,13 @@ func (qc *Client) catchUp(ctx context.Context, shard uint16) bool {
 	}
 	for {
 		var last time.Time
-		if qc.o.Replicas.View(shard, func(r state.Reader) { last = state.LastTime(r) }) != nil {
+		if qc.o.Replicas.View(shard, func(r state.Reader) { last = state.LastTimestamp(r) }) != nil {
 			return false
 		}
 		if !last.Before(c.Last) {
 			return true
 		}
-		if !ctxtime.Sleep(ctx, 10*time.Millisecond) {
+		if !timeutil.Sleep(ctx, 10*time.Millisecond) {
 			return false
 		}
 	}
@@ -137,8 +137,8 @@ func (qc *Client) timeline(shard uint16) (t state.Timeline) {
 	return t
 }
 
-// stream is a source that reads the history, and then new records, from this node's replica.
-type stream struct {
+// localSource is a source that reads the history, and then new records, from this node's replica.
+type localSource struct {
 	querier  *Client
 	shard    uint16
 	id       mail.MessageID               // "" for all
@@ -153,7 +153,7 @@ type stream struct {
 
 // history waits for the replica to catch up and calls f for each existing record. It returns ErrIncomplete if
 // the replica is still behind and the stream is not following.
-func (s *stream) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
+func (s *localSource) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
 	if s.skipHistory {
 		return true, nil
 	}
@@ -167,11 +167,11 @@ func (s *stream) history(ctx context.Context, f func(state.Record) bool) (bool, 
 }
 
 // read calls f for each record stored in r, and reports whether the caller should continue.
-func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) bool) bool {
-	s.last = state.LastTime(r)
+func (s *localSource) read(ctx context.Context, r state.Reader, f func(state.Record) bool) bool {
+	s.last = state.LastTimestamp(r)
 	timeline := state.TimelineOf(r)
 	emit := func(id mail.MessageID) bool {
-		records, _ := state.History(state.Raw(r), id)
+		records, _ := state.History(state.WithRawTimestamps(r), id)
 		for _, rec := range records {
 			if rec.At.Equal(s.last) {
 				s.sent[string(encodeRecord(rec))] = true
@@ -190,7 +190,7 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 		more = emit(id)
 		return more
 	}
-	state.EachClosedHistory(r, each)
+	state.EachCompletedID(r, each)
 	if more {
 		state.EachQueued(r, "", each)
 	}
@@ -198,7 +198,7 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 }
 
 // isNew reports whether rec matches the stream's message filter and was not part of the history.
-func (s *stream) isNew(rec state.Record) bool {
+func (s *localSource) isNew(rec state.Record) bool {
 	if (s.id != "" && rec.ID != s.id) || rec.At.Before(s.last) {
 		return false
 	}
@@ -206,7 +206,7 @@ func (s *stream) isNew(rec state.Record) bool {
 }
 
 // next waits for newly applied records and returns those that pass isNew.
-func (s *stream) next(ctx context.Context) ([]state.Record, error) {
+func (s *localSource) next(ctx context.Context) ([]state.Record, error) {
 	if s.follower == nil {
 		return nil, feed.ErrClosed
 	}
@@ -218,7 +218,7 @@ func (s *stream) next(ctx context.Context) ([]state.Record, error) {
 	return s.querier.timeline(s.shard).Records(batch), nil
 }
 
-func (s *stream) close() {
+func (s *localSource) close() {
 	if s.follower != nil {
 		s.follower.Close()
 	}
@@ -226,7 +226,7 @@ func (s *stream) close() {
 
 // followAll calls f for the new records of all sources until f returns false, a source fails or ctx is
 // canceled.
-func followAll(ctx context.Context, sources []source, f func(state.Record) bool) error {
+func followAll(ctx context.Context, sources []recordSource, f func(state.Record) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -234,7 +234,7 @@ func followAll(ctx context.Context, sources []source, f func(state.Record) bool)
 	records := make(chan state.Record)
 	failed := make(chan error, len(sources))
 	for _, s := range sources {
-		wg.Go(func() { failed <- follow(ctx, s, records) })
+		wg.Go(func() { failed <- forwardRecords(ctx, s, records) })
 	}
 	for {
 		select {
@@ -253,8 +253,8 @@ func followAll(ctx context.Context, sources []source, f func(state.Record) bool)
 	}
 }
 
-// follow forwards new records from s to the channel until s fails or ctx is canceled.
-func follow(ctx context.Context, s source, to chan<- state.Record) error {
+// forwardRecords forwards new records from s to the channel until s fails or ctx is canceled.
+func forwardRecords(ctx context.Context, s recordSource, to chan<- state.Record) error {
 	for {
 		batch, err := s.next(ctx)
 		if err != nil {

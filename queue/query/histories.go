@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -56,9 +56,9 @@ type Span struct {
 // FirstID returns an ID that sorts after all IDs generated before t, and not after any generated later.
 func FirstID(t time.Time) mail.MessageID { return mail.NewMessageID(t, 0, [5]byte{}) }
 
-// scan returns the first page of histories in s, in ID order. next is the From of the following page, or "" if
+// scanHistories returns the first page of histories in s, in ID order. next is the From of the following page, or "" if
 // there is none.
-func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
+func scanHistories(r state.Reader, s Span) (found []History, next mail.MessageID) {
 	type entry struct {
 		id mail.MessageID
 		History
@@ -83,7 +83,7 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 		}
 		return seen <= historyPageSize
 	}
-	for _, day := range state.Days(r) {
+	for _, day := range state.HistoryDays(r) {
 		seen = 0
 		if day < first {
 			continue
@@ -136,7 +136,7 @@ type historiesResponse struct {
 
 // serveHistories returns the first page of a span from this node's replica.
 func (qc *Client) serveHistories(_ context.Context, req historiesRequest) (p historiesResponse, err error) {
-	err = qc.o.Replicas.View(req.Shard, func(r state.Reader) { p.Histories, p.Next = scan(r, req.Span) })
+	err = qc.o.Replicas.View(req.Shard, func(r state.Reader) { p.Histories, p.Next = scanHistories(r, req.Span) })
 	return p, err
 }
 

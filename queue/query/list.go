@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/search"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -84,7 +84,7 @@ type Suspension struct {
 // (an attempt is in progress), "due" or "deferred".
 func State(m *state.Message, now time.Time) string {
 	name, _ := search.QueuedState(m, false, now)
-	if name == words.Sending {
+	if name == syntax.Sending {
 		return "in_flight"
 	}
 	return name
@@ -302,20 +302,20 @@ type countResponse struct {
 func (qc *Client) serveCount(_ context.Context, req countRequest) (*countResponse, error) {
 	var c countResponse
 	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
-		n := state.Count(r)
+		n := state.ReadCounts(r)
 		c.Total = n.Messages
 		c.InFlight = n.InFlight
 		c.Held, c.Restored = state.CountHeld(r)
 		if n.Held > 0 {
 			c.Restored += qc.countImported(req.Shard, r)
 		}
-		if reason, ok := state.Suspended(r); ok {
+		if reason, ok := state.ReadSuspension(r); ok {
 			c.Suspended = []Suspension{{Shard: req.Shard, At: reason.At, By: reason.By, Backup: reason.Backup}}
 		}
 		c.Due = qc.Due(req.Shard, r, qc.o.Now())
 		// A message with one recipient in flight and another due counts as both. The remainder is deferred.
 		c.Deferred = c.Total - min(c.Total, c.Held+c.InFlight+c.Due)
-		c.Last = state.LastTime(r)
+		c.Last = state.LastTimestamp(r)
 	})
 	if err != nil {
 		return nil, err

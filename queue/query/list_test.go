@@ -12,17 +12,16 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/queue/call"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 // shardedQueue is a leader of four shards, and a caller that has no replica.
 type shardedQueue struct {
-	rows           map[uint16]*memory.Rows
+	rows           map[uint16]*state.MemoryRows
 	ids            []mail.MessageID
 	leader, caller *Client
 	// old makes the leader ignore the request fields that older versions lack, and down is a shard that does not respond.
@@ -34,8 +33,8 @@ type shardedQueue struct {
 
 // shardedNode is one node's view of a shardedQueue.
 type shardedNode struct {
-	call.Members // nil: only the methods below are called
-	call.Leaders
+	rpc.Members // nil: only the methods below are called
+	rpc.Leaders
 	queue *shardedQueue
 	leads bool
 }
@@ -80,7 +79,7 @@ func (n shardedNode) Call(ctx context.Context, _, method string, request []byte)
 // newShardedQueue queues count messages, the kth in shard place(k). Every third goes to third.example, and every
 // seventh is held.
 func newShardedQueue(t *testing.T, count int, place func(k int) uint16) *shardedQueue {
-	q := &shardedQueue{rows: map[uint16]*memory.Rows{1: {}, 2: {}, 3: {}, 4: {}}}
+	q := &shardedQueue{rows: map[uint16]*state.MemoryRows{1: {}, 2: {}, 3: {}, 4: {}}}
 	start := time.Now().Add(-time.Hour).UTC().Truncate(time.Second)
 	for k := range count {
 		at := start.Add(time.Duration(k) * time.Millisecond)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
@@ -92,7 +92,7 @@ func idsBetween(r state.Reader, from, before time.Time, limit int) (ids []mail.M
 	lo := FirstID(from)
 	hi := FirstID(before)
 	state.EachQueuedFrom(r, lo, hi, add)
-	for _, day := range state.Days(r) {
+	for _, day := range state.HistoryDays(r) {
 		if day >= keys.DayOf(from) && len(ids) <= limit {
 			state.EachCompleted(r, day, lo, hi, func(m state.CompletedMessage) bool { return add(m.ID) })
 		}

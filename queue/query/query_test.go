@@ -12,13 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/queue/call"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 var errNone = errors.New("no such shard here")
@@ -27,12 +25,12 @@ var errNone = errors.New("no such shard here")
 type nodes struct {
 	t      *testing.T
 	mu     sync.Mutex
-	state  *memory.Rows // guarded by mu
+	state  *state.MemoryRows // guarded by mu
 	feed   feed.Feed[state.Record]
 	leader string
 	down   bool // the first node does not respond
 	ahead  bool // a third node leads and is ahead of the first
-	old    bool // the leader runs a version that lacks the methods withTerms
+	old    bool // the leader runs a version that lacks the methods termsSuffix
 	// newcomer means that the nodes have not received the cluster map.
 	newcomer bool
 	ctx      context.Context
@@ -40,7 +38,7 @@ type nodes struct {
 }
 
 func newNodes(t *testing.T, ctx context.Context) *nodes {
-	n := &nodes{t: t, state: &memory.Rows{}, leader: "n1", ctx: ctx}
+	n := &nodes{t: t, state: &state.MemoryRows{}, leader: "n1", ctx: ctx}
 	first, second := replica{nodes: n, name: "n1", others: []string{"n2"}}, replica{nodes: n, name: "n2", others: []string{"n3", "n1"}}
 	n.a = New(Options{Node: "n1", Members: first, Leaders: first, Replicas: first, Now: time.Now, Spawn: n.spawn})
 	n.b = New(Options{Node: "n2", Members: second, Leaders: second, Replicas: second, Now: time.Now, Spawn: n.spawn})
@@ -49,8 +47,8 @@ func newNodes(t *testing.T, ctx context.Context) *nodes {
 
 // replica is one node's view of the cluster and the shard.
 type replica struct {
-	call.Members // nil: only the methods below are called
-	call.Leaders
+	rpc.Members // nil: only the methods below are called
+	rpc.Leaders
 	nodes  *nodes
 	name   string
 	others []string
@@ -105,10 +103,10 @@ func (n *nodes) spawn(f func(context.Context)) bool {
 // call routes RPCs to the first node. A third node responds only to counts, if ahead is set.
 func (n *nodes) call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	if n.old && node == n.leader {
-		if strings.Contains(method, withTerms) {
+		if strings.Contains(method, termsSuffix) {
 			return nil, rpc.ErrNoMethod
 		}
-		return n.a.Handlers()[method+anyReplica](ctx, "n2", request)
+		return n.a.Handlers()[method+anyReplicaSuffix](ctx, "n2", request)
 	}
 	if node == "n3" && n.ahead && method == string(callCount) {
 		return json.Marshal(countResponse{Last: time.Now().Add(time.Hour)})

@@ -32,11 +32,11 @@ type shardChanges struct {
 	follower *feed.Follower[state.Record]
 	idle     *time.Timer
 	// list holds all records with a timestamp of at least since, in log order.
-	list  []change
+	list  []recordRef
 	since int64
 }
 
-type change struct {
+type recordRef struct {
 	at int64
 	id mail.MessageID
 }
@@ -90,7 +90,7 @@ func (t *shardChanges) update(r state.Reader) bool {
 	}
 	for i := range records {
 		if at := records[i].At.UnixMilli(); at >= t.since {
-			t.list = append(t.list, change{at, records[i].ID})
+			t.list = append(t.list, recordRef{at, records[i].ID})
 		}
 	}
 	if excess := len(t.list) - maxRecentChanges; excess > maxRecentChanges/10 {
@@ -102,14 +102,14 @@ func (t *shardChanges) update(r state.Reader) bool {
 
 // begin initializes the list with the messages that have a record at r's newest timestamp.
 func (t *shardChanges) begin(r state.Reader) {
-	last := state.LastTime(r)
+	last := state.LastTimestamp(r)
 	t.list = nil
 	t.since = last.UnixMilli()
 	for span := (Span{Since: last}); ; {
-		found, next := scan(r, span)
+		found, next := scanHistories(r, span)
 		for _, h := range found {
 			if newest := h.Records[len(h.Records)-1]; newest.At.Equal(last) {
-				t.list = append(t.list, change{t.since, newest.ID})
+				t.list = append(t.list, recordRef{t.since, newest.ID})
 			}
 		}
 		span.From = next

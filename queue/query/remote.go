@@ -8,14 +8,14 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
 
 const (
 	callRead rpc.Method[readRequest, readerHandle] = "queue.read"
-	callNext rpc.Method[readerHandle, chunk]       = "queue.next"
+	callNext rpc.Method[readerHandle, recordChunk] = "queue.next"
 	// maxReaders is the number of concurrent history readers that this node runs for other nodes.
 	maxReaders = 64
 	// readerIdleTimeout is how long a reader stays open without a request. It must be short, because the
@@ -42,8 +42,8 @@ type readerHandle struct {
 	Number uint64 `json:"number"`
 }
 
-// chunk is a batch of records from a reader, each encoded by encodeRecord.
-type chunk struct {
+// recordChunk is a batch of records from a reader, each encoded by encodeRecord.
+type recordChunk struct {
 	Records [][]byte `json:"records"`
 	// Told is set once the existing history has been sent. Later records are new.
 	Told bool `json:"told,omitempty"`
@@ -55,27 +55,27 @@ type chunk struct {
 type readerTable struct {
 	mu   sync.Mutex
 	last uint64
-	open map[uint64]chan chunk
+	open map[uint64]chan recordChunk
 }
 
 // begin registers a reader and returns its number and channel. It returns false if maxReaders are open.
-func (r *readerTable) begin() (uint64, chan chunk, bool) {
+func (r *readerTable) begin() (uint64, chan recordChunk, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.open) >= maxReaders {
 		return 0, nil, false
 	}
 	if r.open == nil {
-		r.open = map[uint64]chan chunk{}
+		r.open = map[uint64]chan recordChunk{}
 	}
 	r.last++
-	pieces := make(chan chunk)
+	pieces := make(chan recordChunk)
 	r.open[r.last] = pieces
 	return r.last, pieces, true
 }
 
 // get returns the channel of a reader, or nil if it is not open.
-func (r *readerTable) get(number uint64) chan chunk {
+func (r *readerTable) get(number uint64) chan recordChunk {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.open[number]
@@ -115,14 +115,14 @@ func (qc *Client) serveRead(_ context.Context, r readRequest) (readerHandle, err
 // chunkSender streams records to another node. It runs in its own goroutine.
 type chunkSender struct {
 	ctx    context.Context
-	chunks chan<- chunk
-	next   chunk
+	chunks chan<- recordChunk
+	next   recordChunk
 	bytes  int
 }
 
 // run sends the history of s and, if follow is set, new records, until an error occurs or the client stops
 // polling.
-func (cs *chunkSender) run(s source, follow bool) {
+func (cs *chunkSender) run(s recordSource, follow bool) {
 	more, err := s.history(cs.ctx, func(rec state.Record) bool {
 		cs.add(rec)
 		return (len(cs.next.Records) < maxChunkRecords && cs.bytes < maxChunkBytes) || cs.flush()
@@ -153,7 +153,7 @@ func (cs *chunkSender) run(s source, follow bool) {
 }
 
 // wait returns new records, or none after pollTimeout.
-func (cs *chunkSender) wait(s source) ([]state.Record, error) {
+func (cs *chunkSender) wait(s recordSource) ([]state.Record, error) {
 	ctx, cancel := context.WithTimeout(cs.ctx, pollTimeout)
 	defer cancel()
 	batch, err := s.next(ctx)
@@ -177,7 +177,7 @@ func (cs *chunkSender) flush() bool {
 	defer idle.Stop()
 	select {
 	case cs.chunks <- cs.next:
-		cs.next = chunk{}
+		cs.next = recordChunk{}
 		cs.bytes = 0
 		return true
 	case <-idle.C:
@@ -187,27 +187,27 @@ func (cs *chunkSender) flush() bool {
 }
 
 // serveNext waits for and returns the next chunk of a reader.
-func (qc *Client) serveNext(ctx context.Context, t readerHandle) (chunk, error) {
+func (qc *Client) serveNext(ctx context.Context, t readerHandle) (recordChunk, error) {
 	pieces := qc.readers.get(t.Number)
 	if pieces == nil {
-		return chunk{}, errReaderClosed
+		return recordChunk{}, errReaderClosed
 	}
 	select {
 	case l, ok := <-pieces:
 		if !ok {
-			return chunk{}, errReaderClosed
+			return recordChunk{}, errReaderClosed
 		}
 		return l, nil
 	case <-ctx.Done():
-		return chunk{}, ctx.Err()
+		return recordChunk{}, ctx.Err()
 	}
 }
 
 // errReaderClosed means that a reader has ended, for example because it was idle or its node stopped.
 var errReaderClosed = errors.New("the message history query has already been closed")
 
-// remote is a source that another node reads on this node's behalf.
-type remote struct {
+// remoteSource is a source that another node reads on this node's behalf.
+type remoteSource struct {
 	querier     *Client
 	node        string
 	handle      readerHandle
@@ -216,20 +216,20 @@ type remote struct {
 
 // openRemote starts a reader on another node: the leader if it is reachable, otherwise any node with a
 // replica.
-func (qc *Client) openRemote(ctx context.Context, r readRequest) (source, error) {
+func (qc *Client) openRemote(ctx context.Context, r readRequest) (recordSource, error) {
 	err := errors.New("no other node is available to answer the query")
 	for _, node := range qc.o.Members.Holders(r.Shard) {
 		var t readerHandle
 		t, err = queryNode(ctx, qc, node, callRead, r)
 		if err == nil {
-			return &remote{querier: qc, node: node, handle: t}, nil
+			return &remoteSource{querier: qc, node: node, handle: t}, nil
 		}
 	}
 	return nil, fmt.Errorf("this node has no replica of the shard, and no other node can provide its message history: %w", err)
 }
 
 // history calls f for each record of the existing history. It returns false if f does or an error occurs.
-func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
+func (r *remoteSource) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
 	for !r.historyDone {
 		records, err := r.next(ctx)
 		if err != nil {
@@ -245,7 +245,7 @@ func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, 
 }
 
 // next fetches and decodes the next chunk from the other node.
-func (r *remote) next(ctx context.Context) ([]state.Record, error) {
+func (r *remoteSource) next(ctx context.Context) ([]state.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, readerIdleTimeout)
 	defer cancel()
 	l, err := callNext.Call(ctx, r.querier.o.Members.Call, r.node, r.handle)
@@ -267,4 +267,4 @@ func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 }
 
 // close does nothing. The other node closes idle readers itself.
-func (r *remote) close() {}
+func (r *remoteSource) close() {}

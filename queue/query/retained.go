@@ -6,13 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/queue/internal/resend"
 	"quorumta/queue/search"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 const (
@@ -200,7 +198,7 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 		}
 		if searched(n) && (domain == "" || mail.Fold(to.Address.Domain) == domain) {
 			found.Recipients = append(found.Recipients, n)
-			requeued.Recipients = append(requeued.Recipients, roster.Recipient{Recipient: to.Recipient, Tries: uint32(to.Outcome.Tries)})
+			requeued.Recipients = append(requeued.Recipients, state.Recipient{Recipient: to.Recipient, Tries: uint32(to.Outcome.Tries)})
 		} else {
 			found.Partial = true
 		}
@@ -221,7 +219,7 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 // narrowByCondition keeps the recipients of found that the selection's expression is about. requeued has the same
 // recipients.
 func (s *retainedScan) narrowByCondition(found *Retained, requeued *state.Message) {
-	satisfying := satisfyingAlone(requeued, s.condition)
+	satisfying := recipientsSatisfying(requeued, s.condition)
 	if len(satisfying) == 0 {
 		found.Inseparable = true
 		return
@@ -237,10 +235,10 @@ func (s *retainedScan) narrowByCondition(found *Retained, requeued *state.Messag
 }
 
 // candidates returns the recipients that pass the query's filter, in ascending order.
-func (s *retainedScan) candidates(r state.Reader, original *resend.Original) []uint32 {
+func (s *retainedScan) candidates(r state.Reader, original *ResendOriginal) []uint32 {
 	var list []uint32
 	if s.query.Only == DeadLetterRecipients {
-		for _, b := range state.OwedBounces(r, original.Accepted.ID) {
+		for _, b := range state.PendingBounces(r, original.Accepted.ID) {
 			if b.Failed {
 				list = append(list, b.Recipients...)
 			}
@@ -251,7 +249,7 @@ func (s *retainedScan) candidates(r state.Reader, original *resend.Original) []u
 	// The delivered recipients of a copy are left out, or every repetition would resend the previous copies.
 	withDelivered := s.query.Only == AllRecipients && original.Accepted.Resent.Of == ""
 	for n := range original.Recipients {
-		if to := &original.Recipients[n]; to.Failed() || (withDelivered && to.Outcome.State == words.Delivered) {
+		if to := &original.Recipients[n]; to.Failed() || (withDelivered && to.Outcome.State == syntax.Delivered) {
 			list = append(list, uint32(n))
 		}
 	}
@@ -259,10 +257,10 @@ func (s *retainedScan) candidates(r state.Reader, original *resend.Original) []u
 }
 
 // ParseOriginal reads the history of a message that may be resent.
-func ParseOriginal(history []state.Record) *resend.Original {
-	var outcomes []resend.Outcome
+func ParseOriginal(history []state.Record) *ResendOriginal {
+	var outcomes []recipientOutcome
 	for _, r := range search.Recipients(history, nil, time.Time{}) {
-		outcomes = append(outcomes, resend.Outcome{State: r.State, Tries: r.Tries, AfterDelivery: r.AfterDelivery, Expanded: r.State == search.Expanded})
+		outcomes = append(outcomes, recipientOutcome{State: r.State, Tries: r.Tries, AfterDelivery: r.AfterDelivery, Expanded: r.State == search.Expanded})
 	}
-	return resend.Parse(history, outcomes)
+	return parseResendOriginal(history, outcomes)
 }

@@ -9,18 +9,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/search"
 	"quorumta/queue/search/index"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
 const (
 	callSearch rpc.Method[searchRequest, search.Page] = "queue.search"
 	// callSearchPartial is served only by versions that know Query.Partial.
-	callSearchPartial = callSearch + ".partial" + withTerms
+	callSearchPartial = callSearch + ".partial" + termsSuffix
 	// maxSearches limits concurrent searches on this node, so that they do not starve mail processing.
 	maxSearches = 2
 	// A search returns partial results after searchTimeout. A shard does so after shardSearchTimeout, so that
@@ -29,8 +29,8 @@ const (
 	shardSearchTimeout = 4 * time.Second
 )
 
-// Search holds search results, newest first.
-type Search struct {
+// SearchResult holds search results, newest first.
+type SearchResult struct {
 	Messages []search.Found
 	// Cursor requests older results. It is empty if there are none.
 	Cursor string
@@ -70,12 +70,12 @@ func (qc *Client) serveSearch(ctx context.Context, req searchRequest) (search.Pa
 		Timeline: qc.timeline(req.Shard),
 		View:     func(f func(state.Reader)) error { return qc.o.Replicas.View(req.Shard, f) },
 		Count: func() (open uint64, err error) {
-			err = qc.o.Replicas.Glance(req.Shard, func(r state.Reader) { open = state.Count(r).Messages })
+			err = qc.o.Replicas.Glance(req.Shard, func(r state.Reader) { open = state.ReadCounts(r).Messages })
 			return open, err
 		},
 	}
 	if x := qc.o.Index; x != nil {
-		local.Index = func(q words.Query, open int, from time.Time, before mail.MessageID) (search.Walk, error) {
+		local.Index = func(q syntax.Query, open int, from time.Time, before mail.MessageID) (search.Walk, error) {
 			return x.Find(req.Shard, index.Clauses(q), open, from, before)
 		}
 	}
@@ -86,8 +86,8 @@ func (qc *Client) serveSearch(ctx context.Context, req searchRequest) (search.Pa
 
 // Search returns the queued and completed messages that match q and are older than the cursor. After a few
 // seconds it returns partial results with a cursor to continue from.
-func (qc *Client) Search(ctx context.Context, q words.Query, cursor string, limit int) (Search, error) {
-	found := Search{Messages: []search.Found{}, Cursor: cursor}
+func (qc *Client) Search(ctx context.Context, q syntax.Query, cursor string, limit int) (SearchResult, error) {
+	found := SearchResult{Messages: []search.Found{}, Cursor: cursor}
 	shards, err := qc.shards()
 	if err != nil {
 		return found, err
@@ -112,24 +112,24 @@ func (qc *Client) Search(ctx context.Context, q words.Query, cursor string, limi
 
 // searchMethod returns the RPC method for q. An older version ignores a scope, and finds fewer messages for some
 // terms, and therefore more for their negation.
-func searchMethod(q words.Query) rpc.Method[searchRequest, search.Page] {
+func searchMethod(q syntax.Query) rpc.Method[searchRequest, search.Page] {
 	if q.HasNextHop() {
-		return callSearch + withHop
+		return callSearch + hopSuffix
 	}
 	if q.Partial {
 		return callSearchPartial
 	}
-	differs := func(t words.Term) bool {
-		return t.Not || t.Word != "" || t.Kind == words.Is || t.Kind == words.Login || t.Kind == words.App || t.Kind == words.Application
+	differs := func(t syntax.Term) bool {
+		return t.Not || t.Word != "" || t.Kind == syntax.Is || t.Kind == syntax.Login || t.Kind == syntax.App || t.Kind == syntax.Application
 	}
 	if q.Scope != nil || slices.ContainsFunc(q.Terms, differs) {
-		return callSearch + withTerms
+		return callSearch + termsSuffix
 	}
 	return callSearch
 }
 
 // searchRound queries the pending shards once, and adds their matches to merge and everything else to the result.
-func (qc *Client) searchRound(ctx context.Context, q words.Query, merge *searchMerge, to *Search) {
+func (qc *Client) searchRound(ctx context.Context, q syntax.Query, merge *searchMerge, to *SearchResult) {
 	pages, missing := queryBestEffort(ctx, qc, merge.pending, searchMethod(q), qc.serveSearch, func(id uint16) searchRequest {
 		return searchRequest{id, merge.request(id, q)}
 	})

@@ -7,7 +7,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/search"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 )
 
 // minShardLimit is the number of matches below which another round costs more than asking a shard for all of them.
@@ -38,7 +38,7 @@ func newSearchMerge(shards []uint16, cursor mail.MessageID, limit int) *searchMe
 }
 
 // request returns the request for a pending shard.
-func (m *searchMerge) request(shard uint16, q words.Query) search.Request {
+func (m *searchMerge) request(shard uint16, q syntax.Query) search.Request {
 	needed := m.limit - m.settled
 	share := needed * 5 / 4 / len(m.pending)
 	return search.Request{Query: q, Before: m.until[shard], Limit: min(needed, max(share, minShardLimit))}

@@ -8,7 +8,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/search"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 )
 
 // Paging returns every match once and in order, with full pages, however the shards share them. The shards return
@@ -36,7 +36,7 @@ func TestSearchMergeFetchesWhatPagesNeed(t *testing.T) {
 				for len(m.pending) > 0 {
 					var pages []search.Page
 					for _, shard := range m.pending {
-						p := searchIDs(stored[shard], m.request(shard, words.Query{}))
+						p := searchIDs(stored[shard], m.request(shard, syntax.Query{}))
 						fetched += len(p.Messages)
 						pages = append(pages, p)
 					}

@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/system/encryption"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/encryption"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/search"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -37,14 +37,14 @@ type Selection struct {
 	// EncryptionKey is the ID of the key that encrypts the content, or "none" for unencrypted mail.
 	EncryptionKey string `json:"encryption_key,omitempty"`
 	// Query matches the queued messages that a search for it finds.
-	Query *words.Query `json:"query,omitempty"`
+	Query *syntax.Query `json:"query,omitempty"`
 	// Scope restricts the selection to the mail of some applications, whatever the other fields say.
-	Scope *words.Scope `json:"scope,omitempty"`
+	Scope *syntax.Scope `json:"scope,omitempty"`
 }
 
 // A selection of pending recipients is sent as an expression that older versions evaluate for the whole message,
-// so that it works during an upgrade. They ignore pendingMark, which is a CEL comment.
-const pendingFilter, pendingMark = `state in ["due", "deferred"]`, " // pending recipient"
+// so that it works during an upgrade. They ignore pendingMarker, which is a CEL comment.
+const pendingFilter, pendingMarker = `state in ["due", "deferred"]`, " // pending recipient"
 
 // PendingIf returns a value for Selection.If that requires the selected recipient to be due or deferred, and the
 // message to satisfy condition unless that is "".
@@ -52,43 +52,43 @@ func PendingIf(condition string) string {
 	if condition != "" {
 		condition = " && (" + condition + ")"
 	}
-	return pendingFilter + condition + pendingMark
+	return pendingFilter + condition + pendingMarker
 }
 
 // cutPending returns the condition that was passed to PendingIf, or text and false if it is not a result of it.
 func cutPending(text string) (condition string, pending bool) {
 	condition, hasFilter := strings.CutPrefix(text, pendingFilter)
-	condition, hasMark := strings.CutSuffix(condition, pendingMark)
+	condition, hasMark := strings.CutSuffix(condition, pendingMarker)
 	if !hasFilter || !hasMark {
 		return text, false
 	}
 	return strings.TrimPrefix(condition, " && "), true
 }
 
-// withTerms is the suffix of the RPC methods whose requests may have a login, a scope or search terms that older
+// termsSuffix is the suffix of the RPC methods whose requests may have a login, a scope or search terms that older
 // versions lack. A node ignores the JSON keys that it does not know, and would then select more mail; it cannot
 // ignore an unknown method. A later filter needs a new suffix.
-const withTerms = ".terms"
+const termsSuffix = ".terms"
 
-// withKey is the suffix of the RPC methods whose requests may also have an encryption key.
-const withKey = ".key" + withTerms
+// keySuffix is the suffix of the RPC methods whose requests may also have an encryption key.
+const keySuffix = ".key" + termsSuffix
 
 // selectionMethod returns the variant of an RPC method that only nodes serve that know all filters of s.
 func selectionMethod[Q, R any](s Selection, base rpc.Method[Q, R]) rpc.Method[Q, R] {
 	if s.Query.HasNextHop() {
-		return base + withHop
+		return base + hopSuffix
 	}
 	if s.EncryptionKey != "" {
-		return base + withKey
+		return base + keySuffix
 	}
 	if s == (Selection{State: s.State, Domain: s.Domain, Sender: s.Sender, OlderThan: s.OlderThan, Restored: s.Restored, If: s.If}) {
 		return base
 	}
-	return base + withTerms
+	return base + termsSuffix
 }
 
 // recipientStates maps the values of Selection.State to the states of a recipient.
-var recipientStates = map[string]string{"due": words.Due, "deferred": words.Deferred, "held": words.HeldBack, "in_flight": words.Sending}
+var recipientStates = map[string]string{"due": syntax.Due, "deferred": syntax.Deferred, "held": syntax.HeldBack, "in_flight": syntax.Sending}
 
 // Validate returns an error if the state is unknown, or a name is set but blank.
 func (s Selection) Validate() error {
@@ -212,5 +212,5 @@ func (s Selection) matchesRecipient(m *state.Message, n int, pending bool, now t
 		return false
 	}
 	is := search.StateOf(m, n, now)
-	return (s.State == "" || is == recipientStates[s.State]) && (!pending || is == words.Due || is == words.Deferred)
+	return (s.State == "" || is == recipientStates[s.State]) && (!pending || is == syntax.Due || is == syntax.Deferred)
 }

@@ -6,15 +6,14 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // A leader that would ignore a filter is never asked to apply it.
 func TestOlderLeaderGetsNoNewFilter(t *testing.T) {
-	query := &words.Query{Terms: []words.Term{{Kind: words.Subject, Text: "other"}}}
-	for _, s := range []Selection{{Login: "other"}, {EncryptionKey: "0123456789abcdef"}, {Query: query}, {Scope: &words.Scope{}}} {
+	query := &syntax.Query{Terms: []syntax.Term{{Kind: syntax.Subject, Text: "other"}}}
+	for _, s := range []Selection{{Login: "other"}, {EncryptionKey: "0123456789abcdef"}, {Query: query}, {Scope: &syntax.Scope{}}} {
 		inBubble(t, func(t *testing.T, n *nodes) {
 			n.accept(1)
 			n.old = true
@@ -28,7 +27,7 @@ func TestOlderLeaderGetsNoNewFilter(t *testing.T) {
 					t.Errorf("%+v without a replica: %v, want an error that names the old node", s, err)
 				}
 			}
-			if found, _ := n.b.Search(t.Context(), words.Query{Scope: &words.Scope{}}, "", 10); len(found.Messages) > 0 || len(found.Missing) == 0 {
+			if found, _ := n.b.Search(t.Context(), syntax.Query{Scope: &syntax.Scope{}}, "", 10); len(found.Messages) > 0 || len(found.Missing) == 0 {
 				t.Errorf("Search() with a scope = %+v, want it to report the shard as missing", found)
 			}
 			n.leader = "n3"
@@ -40,7 +39,7 @@ func TestOlderLeaderGetsNoNewFilter(t *testing.T) {
 }
 
 func TestBlankNameIsNoWildcard(t *testing.T) {
-	for _, s := range []Selection{{Domain: "."}, {Domain: "@"}, {Domain: " "}, {Sender: "@"}, {Login: "@"}, {If: " "}, {Query: &words.Query{}}} {
+	for _, s := range []Selection{{Domain: "."}, {Domain: "@"}, {Domain: " "}, {Sender: "@"}, {Login: "@"}, {If: " "}, {Query: &syntax.Query{}}} {
 		if s.Validate() == nil {
 			t.Errorf("%+v is valid, want an error", s)
 		}
@@ -49,9 +48,9 @@ func TestBlankNameIsNoWildcard(t *testing.T) {
 
 // One recipient is being delivered, so the message as a whole is not pending.
 func TestPendingMatchesPerRecipient(t *testing.T) {
-	now, m := time.Now(), &state.Message{Recipients: make([]roster.Recipient, 2)}
+	now, m := time.Now(), &state.Message{Recipients: make([]state.Recipient, 2)}
 	busy, later := &m.Recipients[0], &m.Recipients[1]
-	busy.Address, busy.Phase = mail.Address{Local: "a", Domain: "busy.example"}, roster.InFlight
+	busy.Address, busy.Phase = mail.Address{Local: "a", Domain: "busy.example"}, state.InFlight
 	later.Address, later.Due, later.Tries = mail.Address{Local: "b", Domain: "later.example"}, now.Add(time.Hour), 1
 	a := new(Client)
 	a.o.Filter = func(text string) (Condition, error) {

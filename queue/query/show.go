@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

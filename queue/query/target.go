@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/queue/search"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -46,7 +46,7 @@ func (qc *Client) NewRecipientSelector(s Selection) (*RecipientSelector, error) 
 		q := *s.Query
 		q.Scope = s.Scope
 		// The message was in the period when it was selected, and a relative one has moved since.
-		q.Terms = slices.DeleteFunc(slices.Clone(q.Terms), func(t words.Term) bool { return t.Kind == words.Accepted })
+		q.Terms = slices.DeleteFunc(slices.Clone(q.Terms), func(t syntax.Term) bool { return t.Kind == syntax.Accepted })
 		bound, err := qc.withHops(context.Background(), &q, unlocated)
 		if err != nil {
 			return nil, err
@@ -84,7 +84,7 @@ func (r *RecipientSelector) Select(m *state.Message, history []state.Record, now
 		}
 	}
 	if s.If != "" {
-		satisfying := satisfyingAlone(view.Message, r.condition)
+		satisfying := recipientsSatisfying(view.Message, r.condition)
 		t.Inseparable = len(satisfying) == 0
 		t.Recipients = slices.DeleteFunc(t.Recipients, func(n uint32) bool {
 			index, _ := view.Index(n)
@@ -113,9 +113,9 @@ func countRecipients(m *state.Message, recipients []uint32) RecipientCounts {
 	return RecipientCounts{Addresses: len(addresses), Domains: len(domains)}
 }
 
-// satisfyingAlone applies a condition that m satisfies to each queued recipient, with the counts of the whole message.
+// recipientsSatisfying applies a condition that m satisfies to each queued recipient, with the counts of the whole message.
 // It returns those that satisfy it, or none if it cannot be evaluated for one of them.
-func satisfyingAlone(m *state.Message, condition Condition) map[uint32]bool {
+func recipientsSatisfying(m *state.Message, condition Condition) map[uint32]bool {
 	queued := m.QueuedAmong(nil)
 	if len(queued) == 1 {
 		return map[uint32]bool{queued[0]: true}

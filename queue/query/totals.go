@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"quorumta/internal/system/rpc"
-	"quorumta/internal/system/totals"
+	"quorumta/internal/rpc"
 	"quorumta/queue/state"
+	"quorumta/queue/totals"
 )
 
 const callTotals rpc.Method[totalsRequest, totals.ShardSummary] = "queue.totals"

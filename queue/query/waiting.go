@@ -10,18 +10,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/system/hopname"
-	"quorumta/internal/system/rpc"
+	"quorumta/internal/netutil"
+	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
 // callWaiting has the suffix with which this node's replica answers in place of a leader that lacks the method.
-const callWaiting rpc.Method[countRequest, *Waiting] = "queue.waiting" + withTerms
+const callWaiting rpc.Method[countRequest, *WaitingMail] = "queue.waiting" + termsSuffix
 
-// Wait says what a queued recipient waits for.
-type Wait struct {
+// RecipientWait says what a queued recipient waits for.
+type RecipientWait struct {
 	Recipient uint32
 	// Hops holds the keys of the next hops of which any one may take the recipient. It is empty if there is none,
 	// if Unknown is set because its MX hosts could not be looked up in time, or if Unrouted is set because a router's
@@ -37,7 +37,7 @@ type Wait struct {
 
 // Locator returns an entry for each recipient of a message that is pending or being sent. It returns none for a
 // message that is held, or scheduled for later. It is not safe for concurrent use.
-type Locator func(context.Context, *state.Message) []Wait
+type Locator func(context.Context, *state.Message) []RecipientWait
 
 // errNoLocator means that the node is starting.
 var errNoLocator = errors.New("this node cannot route mail yet")
@@ -54,7 +54,7 @@ func (qc *Client) newLocator() (Locator, error) {
 
 // withHops returns a copy of q, which may be nil, that can evaluate its terms about next hops. They set unlocated
 // if they meet a recipient whose next hop is unknown. A query that can already evaluate them is returned as it is.
-func (qc *Client) withHops(ctx context.Context, q *words.Query, unlocated *atomic.Bool) (*words.Query, error) {
+func (qc *Client) withHops(ctx context.Context, q *syntax.Query, unlocated *atomic.Bool) (*syntax.Query, error) {
 	if !q.HasNextHop() || q.Hops != nil {
 		return q, nil
 	}
@@ -71,7 +71,7 @@ func (qc *Client) withHops(ctx context.Context, q *words.Query, unlocated *atomi
 			if w.Unknown || w.Unrouted {
 				unlocated.Store(true)
 			}
-			if slices.ContainsFunc(w.Hops, func(hop string) bool { return hopname.Matches(hop, name) }) {
+			if slices.ContainsFunc(w.Hops, func(hop string) bool { return netutil.NextHopMatches(hop, name) }) {
 				recipients = append(recipients, w.Recipient)
 			}
 		}
@@ -80,11 +80,11 @@ func (qc *Client) withHops(ctx context.Context, q *words.Query, unlocated *atomi
 	return &bound, nil
 }
 
-// withHop is the suffix of the RPC methods whose requests may also have a term about a next hop.
-const withHop = ".hop" + withKey
+// hopSuffix is the suffix of the RPC methods whose requests may also have a term about a next hop.
+const hopSuffix = ".hop" + keySuffix
 
-// Waiting is the mail that waits for delivery, whether it has been tried or not.
-type Waiting struct {
+// WaitingMail is the mail that waits for delivery, whether it has been tried or not.
+type WaitingMail struct {
 	// Hops holds the mail for each next hop, by its key.
 	Hops map[string]*HopBacklog `json:"hops"`
 	// Suspensions counts the messages that each suspension stops, by its key. SuspendedDue counts the due messages
@@ -114,12 +114,12 @@ type HopBacklog struct {
 	last mail.MessageID
 }
 
-func newWaiting() *Waiting {
-	return &Waiting{Hops: map[string]*HopBacklog{}, Suspensions: map[string]int{}}
+func newWaitingMail() *WaitingMail {
+	return &WaitingMail{Hops: map[string]*HopBacklog{}, Suspensions: map[string]int{}}
 }
 
 // hop returns the entry of a next hop, which has mail that was accepted at the given time.
-func (w *Waiting) hop(key string, accepted time.Time) *HopBacklog {
+func (w *WaitingMail) hop(key string, accepted time.Time) *HopBacklog {
 	h := w.Hops[key]
 	if h == nil {
 		h = &HopBacklog{Oldest: accepted, Domains: map[string]int{}}
@@ -132,7 +132,7 @@ func (w *Waiting) hop(key string, accepted time.Time) *HopBacklog {
 }
 
 // addMessage counts a message.
-func (w *Waiting) addMessage(m *state.Message, waits []Wait, now time.Time) {
+func (w *WaitingMail) addMessage(m *state.Message, waits []RecipientWait, now time.Time) {
 	suspensions := map[string]bool{}
 	deliverable := false
 	for _, x := range waits {
@@ -162,13 +162,13 @@ func (w *Waiting) addMessage(m *state.Message, waits []Wait, now time.Time) {
 	for key := range suspensions {
 		w.Suspensions[key]++
 	}
-	if len(suspensions) > 0 && !deliverable && State(m, now) == words.Due {
+	if len(suspensions) > 0 && !deliverable && State(m, now) == syntax.Due {
 		w.SuspendedDue++
 	}
 }
 
 // addShard adds the result of a shard, which it does not modify.
-func (w *Waiting) addShard(shard *Waiting) {
+func (w *WaitingMail) addShard(shard *WaitingMail) {
 	for key, x := range shard.Hops {
 		h := w.hop(key, x.Oldest)
 		h.Messages += x.Messages
@@ -191,12 +191,12 @@ func (w *Waiting) addShard(shard *Waiting) {
 }
 
 // serveWaiting counts the waiting mail in this node's replica.
-func (qc *Client) serveWaiting(ctx context.Context, req countRequest) (*Waiting, error) {
+func (qc *Client) serveWaiting(ctx context.Context, req countRequest) (*WaitingMail, error) {
 	return qc.waiting.get(ctx, qc, req.Shard, qc.scanWaiting)
 }
 
 // scanWaiting routes a shard's queued messages, and sums them by next hop and by suspension.
-func (qc *Client) scanWaiting(ctx context.Context, shard uint16) (w *Waiting, err error) {
+func (qc *Client) scanWaiting(ctx context.Context, shard uint16) (w *WaitingMail, err error) {
 	defer func() {
 		if panicked := recover(); panicked != nil { // one message must not crash the node
 			err = fmt.Errorf("routing has failed: %v", panicked)
@@ -206,7 +206,7 @@ func (qc *Client) scanWaiting(ctx context.Context, shard uint16) (w *Waiting, er
 	if err != nil {
 		return nil, err
 	}
-	w = newWaiting()
+	w = newWaitingMail()
 	w.AsOf = qc.o.Now()
 	err = qc.o.Replicas.View(shard, func(r state.Reader) {
 		state.EachMessage(r, "", func(m *state.Message) bool {
@@ -218,8 +218,8 @@ func (qc *Client) scanWaiting(ctx context.Context, shard uint16) (w *Waiting, er
 }
 
 // Waiting returns the mail of all shards that waits for each next hop and each suspension.
-func (qc *Client) Waiting(ctx context.Context) (Waiting, error) {
-	all := newWaiting()
+func (qc *Client) Waiting(ctx context.Context) (WaitingMail, error) {
+	all := newWaitingMail()
 	shards, err := qc.shards()
 	if err != nil {
 		return *all, err

@@ -1,17 +1,17 @@
 package search
 
-import "quorumta/queue/search/words"
+import "quorumta/queue/search/syntax"
 
 // discardReply is the reply of the transport that drops mail.
 const discardReply = "250 2.0.0 discarded"
 
 // explainDiscard returns the reply of a search result, which names the router if that has dropped the mail. Such mail
 // counts as delivered.
-func (m *message) explainDiscard(reply string, q words.Query, s status) string {
+func (m *message) explainDiscard(reply string, q syntax.Query, s status) string {
 	if reply == discardReply {
 		return reply + " (router " + m.lastAttempt(q, s.cause).Router + ")"
 	}
-	if reply != "" || s.name != words.Delivered {
+	if reply != "" || s.name != syntax.Delivered {
 		return reply
 	}
 	dropped, _ := m.filter(s.cause, func(n int) bool { return m.recipients[n].droppedBy != "" })

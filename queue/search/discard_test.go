@@ -6,7 +6,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -21,7 +21,7 @@ func TestResultNamesTheRouterThatDiscardedTheMail(t *testing.T) {
 		"250 2.0.0 Ok":                         delivered("Ok"),
 	} {
 		m, _ := summarize([]state.Record{{Event: accepted}, {Event: outcome}})
-		if got := m.result(words.Query{}, nil, time.Time{}).Reply; got != want {
+		if got := m.result(syntax.Query{}, nil, time.Time{}).Reply; got != want {
 			t.Errorf("Reply = %q, want %q", got, want)
 		}
 	}

@@ -7,16 +7,16 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
 // InScope reports whether a message belongs to one of the scope's applications.
-func InScope(s *words.Scope, a *event.Accepted) bool { return s == nil || s.Has(a.Owner().String()) }
+func InScope(s *syntax.Scope, a *event.Accepted) bool { return s == nil || s.Has(a.Owner().String()) }
 
 // MatchesQueued reports whether a search for q would find a queued message at now, with Found.Queued set. history
 // returns the message's records, and is called only if a term depends on them.
-func MatchesQueued(q words.Query, queued *state.Message, history func() []state.Record, now time.Time) bool {
+func MatchesQueued(q syntax.Query, queued *state.Message, history func() []state.Record, now time.Time) bool {
 	m := &message{accepted: &queued.Accepted, at: queued.At}
 	if !InScope(q.Scope, m.accepted) || m.fails(q, dependsOnAcceptance, nil) {
 		return false
@@ -34,19 +34,19 @@ func MatchesQueued(q words.Query, queued *state.Message, history func() []state.
 }
 
 // isQueuedFor reports whether a recipient that q names, or any if it names none, is still queued.
-func (m *message) isQueuedFor(q words.Query) bool {
+func (m *message) isQueuedFor(q syntax.Query) bool {
 	_, ok := m.filter(m.selectRecipients(q), m.isQueued)
 	return ok
 }
 
 // match reports whether the message satisfies all terms of q, and returns the recipients that q is about.
 // Terms about delivery are tested on those recipients only.
-func (m *message) match(q words.Query, now time.Time) (selected selection, ok bool) {
+func (m *message) match(q syntax.Query, now time.Time) (selected selection, ok bool) {
 	return m.matchAmong(q, nil, now)
 }
 
 // matchAmong is like match, but selects only from the given recipients.
-func (m *message) matchAmong(q words.Query, among selection, now time.Time) (selected selection, ok bool) {
+func (m *message) matchAmong(q syntax.Query, among selection, now time.Time) (selected selection, ok bool) {
 	if !InScope(q.Scope, m.accepted) || m.last.Before(q.Touched) || m.fails(q, isAboutMessage, nil) {
 		return nil, false
 	}
@@ -65,86 +65,86 @@ func (m *message) matchAmong(q words.Query, among selection, now time.Time) (sel
 }
 
 // fails reports whether the message fails one of the terms of q whose kind is to be tested.
-func (m *message) fails(q words.Query, tested func(words.Kind) bool, selected selection) bool {
-	return slices.ContainsFunc(q.Terms, func(t words.Term) bool { return tested(t.Kind) && m.matchesTerm(&t, selected) == t.Not })
+func (m *message) fails(q syntax.Query, tested func(syntax.Kind) bool, selected selection) bool {
+	return slices.ContainsFunc(q.Terms, func(t syntax.Term) bool { return tested(t.Kind) && m.matchesTerm(&t, selected) == t.Not })
 }
 
 // isAboutAttempts reports whether terms of a kind test the attempts for the selected recipients.
-func isAboutAttempts(k words.Kind) bool {
-	return k == words.Host || k == words.NextHop || k == words.Reply || k == words.Text
+func isAboutAttempts(k syntax.Kind) bool {
+	return k == syntax.Host || k == syntax.NextHop || k == syntax.Reply || k == syntax.Text
 }
 
 // isAboutMessage reports whether terms of a kind are tested on the whole message.
-func isAboutMessage(k words.Kind) bool { return k != words.Is && !isAboutAttempts(k) }
+func isAboutMessage(k syntax.Kind) bool { return k != syntax.Is && !isAboutAttempts(k) }
 
 // dependsOnAcceptance reports whether terms of a kind depend only on the Accepted event.
-func dependsOnAcceptance(k words.Kind) bool {
-	return isAboutMessage(k) && k != words.To && k != words.Address && k != words.Place
+func dependsOnAcceptance(k syntax.Kind) bool {
+	return isAboutMessage(k) && k != syntax.To && k != syntax.Address && k != syntax.Place
 }
 
 // matchesTerm reports whether the message matches t, ignoring t.Not. selectByState tests the "is:" terms.
-func (m *message) matchesTerm(t *words.Term, selected selection) bool {
+func (m *message) matchesTerm(t *syntax.Term, selected selection) bool {
 	client := &m.accepted.Client
 	switch t.Kind {
-	case words.Accepted:
+	case syntax.Accepted:
 		return !m.at.Before(t.From) && (t.Until.IsZero() || m.at.Before(t.Until))
-	case words.ID:
+	case syntax.ID:
 		return string(m.accepted.ID) == t.Text
-	case words.HeaderID:
-		return words.PlainID(m.accepted.HeaderID) == t.Text
-	case words.Address:
-		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || words.PlainID(m.accepted.HeaderID) == t.Text
-	case words.Place:
+	case syntax.HeaderID:
+		return syntax.PlainID(m.accepted.HeaderID) == t.Text
+	case syntax.Address:
+		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || syntax.PlainID(m.accepted.HeaderID) == t.Text
+	case syntax.Place:
 		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || m.matchesHost(t.Text, nil) || matchesClient(client, t.Text)
-	case words.To:
+	case syntax.To:
 		return m.matchesRecipient(t.Text)
-	case words.From:
+	case syntax.From:
 		return m.matchesSender(t.Text)
-	case words.Host:
+	case syntax.Host:
 		return m.matchesHost(t.Text, selected)
-	case words.NextHop: // selectRecipients has applied it
+	case syntax.NextHop: // selectRecipients has applied it
 		return true
-	case words.Client:
+	case syntax.Client:
 		return matchesClient(client, t.Text)
-	case words.Login:
-		return words.MatchesLogin(client.Login, t.Text)
-	case words.App:
+	case syntax.Login:
+		return syntax.MatchesLogin(client.Login, t.Text)
+	case syntax.App:
 		return m.accepted.VisibleTo(t.Text)
-	case words.Application:
+	case syntax.Application:
 		return m.accepted.Owner().String() == t.Text
-	case words.Tag:
+	case syntax.Tag:
 		return slices.ContainsFunc(m.accepted.Application.Tags, func(tag mail.Var) bool {
-			texts := words.TagTexts(tag)
+			texts := syntax.TagTexts(tag)
 			return slices.Contains(texts[:], t.Text)
 		})
-	case words.Subject:
-		return words.ContainsWords(words.Plain(m.subject()), t.Text)
-	case words.Reply:
+	case syntax.Subject:
+		return syntax.ContainsWords(syntax.Plain(m.subject()), t.Text)
+	case syntax.Reply:
 		return m.hasReply(t.Text, selected)
-	case words.Text:
+	case syntax.Text:
 		return m.matchesTextOutsideReplies(t) || m.hasReply(t.Text, selected)
 	}
 	return false
 }
 
 // matchesTextOutsideReplies reports whether a Text term matches the subject, the author or a recipient.
-func (m *message) matchesTextOutsideReplies(t *words.Term) bool {
-	return words.ContainsWords(words.Plain(m.subject()), t.Text) || (t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word)))
+func (m *message) matchesTextOutsideReplies(t *syntax.Term) bool {
+	return syntax.ContainsWords(syntax.Plain(m.subject()), t.Text) || (t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word)))
 }
 
 // matchesSender reports whether text names the envelope sender.
 func (m *message) matchesSender(text string) bool {
-	return words.MatchesAddress(m.accepted.Envelope.From, text)
+	return syntax.MatchesAddress(m.accepted.Envelope.From, text)
 }
 
 // matchesAuthor reports whether text names the envelope sender or the login.
 func (m *message) matchesAuthor(text string) bool {
-	return m.matchesSender(text) || words.MatchesLogin(m.accepted.Client.Login, text)
+	return m.matchesSender(text) || syntax.MatchesLogin(m.accepted.Client.Login, text)
 }
 
 // matchesRecipient reports whether text names any recipient.
 func (m *message) matchesRecipient(text string) bool {
-	return slices.ContainsFunc(m.recipients, func(p recipient) bool { return words.MatchesAddress(p.address, text) })
+	return slices.ContainsFunc(m.recipients, func(p recipient) bool { return syntax.MatchesAddress(p.address, text) })
 }
 
 // matchesHost reports whether any attempt for the selected recipients went to the host that text names.
@@ -154,13 +154,13 @@ func (m *message) matchesHost(text string, selected selection) bool {
 
 // isAt reports whether the attempt went to the given IP address, host name or a name under it.
 func (a *attempt) isAt(host string) bool {
-	return a.IP == host || words.IsInDomain(mail.Fold(a.Host), host)
+	return a.IP == host || syntax.IsInDomain(mail.Fold(a.Host), host)
 }
 
 // matchesClient reports whether text is the client's IP address, or its host or HELO name or a parent domain
 // of either.
 func matchesClient(c *event.Client, text string) bool {
-	return c.IP == text || words.IsInDomain(mail.Fold(c.Name), text) || words.IsInDomain(mail.Fold(c.Helo), text)
+	return c.IP == text || syntax.IsInDomain(mail.Fold(c.Name), text) || syntax.IsInDomain(mail.Fold(c.Helo), text)
 }
 
 // hasReply reports whether any reply for the selected recipients contains the words in text.
@@ -172,19 +172,19 @@ func (m *message) hasReply(text string, selected selection) bool {
 
 // hasReply reports whether the attempt's reply contains the words in text.
 func (a *attempt) hasReply(text string) bool {
-	return words.ContainsWords(words.Plain(a.Reply.String()), text)
+	return syntax.ContainsWords(syntax.Plain(a.Reply.String()), text)
 }
 
 // lastAttempt returns the latest attempt for the selected recipients, or nil. Attempts at a host that q names
 // are preferred.
-func (m *message) lastAttempt(q words.Query, selected selection) *attempt {
+func (m *message) lastAttempt(q syntax.Query, selected selection) *attempt {
 	var anywhere *attempt
 	for i := len(m.attempts) - 1; i >= 0; i-- {
 		a := &m.attempts[i]
 		if !selected.hasAny(a.recipients) {
 			continue
 		}
-		if !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return t.Kind == words.Host && !t.Not && !a.isAt(t.Text) }) {
+		if !slices.ContainsFunc(q.Terms, func(t syntax.Term) bool { return t.Kind == syntax.Host && !t.Not && !a.isAt(t.Text) }) {
 			return a
 		}
 		anywhere = cmp.Or(anywhere, a)
@@ -193,9 +193,9 @@ func (m *message) lastAttempt(q words.Query, selected selection) *attempt {
 }
 
 // namedBy reports whether q names the recipient.
-func (r *recipient) namedBy(q words.Query) bool {
-	return slices.ContainsFunc(q.Terms, func(t words.Term) bool {
-		byAddress := t.Kind == words.To || t.Kind == words.Address || t.Kind == words.Place
-		return !t.Not && ((byAddress && words.MatchesAddress(r.address, t.Text)) || (t.Word != "" && words.MatchesAddress(r.address, t.Word)))
+func (r *recipient) namedBy(q syntax.Query) bool {
+	return slices.ContainsFunc(q.Terms, func(t syntax.Term) bool {
+		byAddress := t.Kind == syntax.To || t.Kind == syntax.Address || t.Kind == syntax.Place
+		return !t.Not && ((byAddress && syntax.MatchesAddress(r.address, t.Text)) || (t.Word != "" && syntax.MatchesAddress(r.address, t.Word)))
 	})
 }

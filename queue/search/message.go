@@ -5,16 +5,16 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/mail/encoded"
+	"quorumta/mail/header"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
 // Found is one message in a list of search results.
 type Found struct {
 	ID mail.MessageID `json:"id"`
-	// At is the acceptance time. State is one of words.States, for the recipients that the query is about.
+	// At is the acceptance time. State is one of syntax.States, for the recipients that the query is about.
 	At      time.Time `json:"at"`
 	State   string    `json:"state"`
 	From    string    `json:"from"`
@@ -40,8 +40,8 @@ type Found struct {
 	Resent    bool `json:"resent,omitempty"`
 	Dismissed bool `json:"dismissed,omitempty"`
 	// Omitted lists a few recipients that were rejected or discarded, and MoreOmitted counts the others.
-	Omitted     []event.Omitted `json:"omitted,omitempty"`
-	MoreOmitted int             `json:"more_omitted,omitempty"`
+	Omitted     []event.OmittedRecipient `json:"omitted,omitempty"`
+	MoreOmitted int                      `json:"more_omitted,omitempty"`
 	// Tags are the tags set by the submitting application.
 	Tags map[string]string `json:"tags,omitempty"`
 }
@@ -71,7 +71,7 @@ type message struct {
 }
 
 // subject returns the decoded subject.
-func (m *message) subject() string { return encoded.Words(m.accepted.Subject) }
+func (m *message) subject() string { return header.DecodeWords(m.accepted.Subject) }
 
 // summarize replays a history into a message. It returns false if the history is not that of a message.
 func summarize(history []state.Record) (*message, bool) {
@@ -94,11 +94,11 @@ func summarize(history []state.Record) (*message, bool) {
 }
 
 // failureStates lists the recipient states that determine a completed message's state, worst first.
-var failureStates = []string{words.Failed, words.Expired, words.Bounced, words.Removed}
+var failureStates = []string{syntax.Failed, syntax.Expired, syntax.Bounced, syntax.Removed}
 
 // status is the state of some recipients of a message.
 type status struct {
-	// name is one of words.States, and next the time of the next attempt.
+	// name is one of syntax.States, and next the time of the next attempt.
 	name string
 	next time.Time
 	// cause holds the recipients that determine the state.
@@ -126,17 +126,17 @@ func (m *message) status(selected selection, now time.Time) status {
 			return status{name: end, cause: failed}
 		}
 	}
-	return status{name: words.Delivered, cause: selected}
+	return status{name: syntax.Delivered, cause: selected}
 }
 
-// QueuedState returns the state of a queued message at now, one of words.States, and the time of its next
+// QueuedState returns the state of a queued message at now, one of syntax.States, and the time of its next
 // attempt, or zero if none is scheduled. doubts means that an earlier attempt may have succeeded.
 func QueuedState(m *state.Message, doubts bool, now time.Time) (name string, next time.Time) {
 	for i := range m.Recipients {
 		switch StateOf(m, i, now) {
-		case words.Sending:
-			return words.Sending, time.Time{}
-		case words.Due, words.Deferred:
+		case syntax.Sending:
+			return syntax.Sending, time.Time{}
+		case syntax.Due, syntax.Deferred:
 			if due := m.Recipients[i].Due; next.IsZero() || due.Before(next) {
 				next = due
 			}
@@ -144,18 +144,18 @@ func QueuedState(m *state.Message, doubts bool, now time.Time) (name string, nex
 	}
 	switch {
 	case next.IsZero(): // all queued recipients are held
-		return words.HeldBack, next
+		return syntax.HeldBack, next
 	case doubts:
-		return words.InDoubt, next
+		return syntax.InDoubt, next
 	case next.After(now):
-		return words.Deferred, next
+		return syntax.Deferred, next
 	}
-	return words.Due, next
+	return syntax.Due, next
 }
 
 // result returns the message as a search result. Its state and last attempt are those of the selected
 // recipients, and these are listed first.
-func (m *message) result(q words.Query, selected selection, now time.Time) Found {
+func (m *message) result(q syntax.Query, selected selection, now time.Time) Found {
 	f := Found{
 		ID: m.accepted.ID, At: m.at, From: m.accepted.Envelope.From.String(), Subject: m.subject(),
 		Recipients: len(m.accepted.Envelope.Recipients), To: []string{}, Owner: m.accepted.Owner().String(),

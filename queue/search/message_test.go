@@ -6,9 +6,8 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // A result shows the decoded subject, and the reply for the recipient or host that was searched for.
@@ -29,7 +28,7 @@ func TestResultShowsSubjectAndRelevantReply(t *testing.T) {
 	for query, host := range map[string]string{
 		"rückrufсчет": "mx.b.example", "to:a.example": "mx.a.example", "host:mx.a.example": "mx.a.example", "to:c.example": "",
 	} {
-		q, err := words.Parse(query, time.Now())
+		q, err := syntax.Parse(query, time.Now())
 		selected, ok := m.match(q, time.Now())
 		if err != nil || !ok {
 			t.Fatalf("query %s does not match the message; parse error: %v", query, err)
@@ -59,8 +58,8 @@ func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
 		{Event: &event.Delivered{Recipients: []uint32{4}, Attempt: at("mx.home.example", 250, "home")}},
 		{Event: &event.Delivered{Recipients: []uint32{0}, Attempt: at("mx.bank.example", 250, "ok")}},
 	})
-	m.queued = &state.Message{Recipients: []roster.Recipient{
-		{Phase: roster.Delivered}, {Phase: roster.Pending, Due: now.Add(time.Hour)}, {Phase: roster.Failed}, {Phase: roster.Expanded}, {Phase: roster.Delivered},
+	m.queued = &state.Message{Recipients: []state.Recipient{
+		{Phase: state.Delivered}, {Phase: state.Pending, Due: now.Add(time.Hour)}, {Phase: state.Failed}, {Phase: state.Expanded}, {Phase: state.Delivered},
 	}}
 	for query, want := range map[string]string{
 		"is:deferred":                         "deferred 452 full",
@@ -79,7 +78,7 @@ func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
 		"host:old.example is:open":            "",
 		"host:mx.campus.example is:open":      "deferred 452 full",
 	} {
-		q, err := words.Parse(query, now)
+		q, err := syntax.Parse(query, now)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 )
 
 // maxPartialScan is the number of messages after which a search for parts of names returns a page. The index has
@@ -13,18 +13,18 @@ const maxPartialScan = 5000
 
 // matchPartly is like match, but a term also matches a part of a name. The terms that are parts of recipients must
 // all match the same one.
-func (m *message) matchPartly(q words.Query, now time.Time) (selection, bool) {
+func (m *message) matchPartly(q syntax.Query, now time.Time) (selection, bool) {
 	var named selection
-	q.Terms = slices.DeleteFunc(slices.Clone(q.Terms), func(t words.Term) bool {
+	q.Terms = slices.DeleteFunc(slices.Clone(q.Terms), func(t syntax.Term) bool {
 		if !t.MayBePartial() {
 			return false
 		}
 		a := m.accepted
 		origins := []string{a.Envelope.From.String(), a.Client.Login, a.Owner().Name, a.Client.Name, a.Client.Helo}
-		if t.Kind == words.From {
+		if t.Kind == syntax.From {
 			return t.IsPartOf(origins[0])
 		}
-		if t.Kind != words.To && slices.ContainsFunc(origins, t.IsPartOf) {
+		if t.Kind != syntax.To && slices.ContainsFunc(origins, t.IsPartOf) {
 			return true
 		}
 		found := m.selectWithReplacements(func(p *recipient) bool { return t.IsPartOf(p.address.String()) })

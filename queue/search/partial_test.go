@@ -8,7 +8,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/search/index"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 )
 
 // accept queues a message for the recipients.
@@ -23,12 +23,12 @@ func (w *world) accept(to ...mail.Address) {
 
 // findPage returns one page of a search that uses the index.
 func (w *world) findPage(text string, partial bool, before mail.MessageID) Page {
-	q, err := words.Parse(text, w.now)
+	q, err := syntax.Parse(text, w.now)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	q.Partial = partial
-	shard := Shard{View: w.view, Count: w.count, Index: func(q words.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
+	shard := Shard{View: w.view, Count: w.count, Index: func(q syntax.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
 		return w.index.Find(1, index.Clauses(q), open, from, before)
 	}}
 	p, err := shard.Find(w.t.Context(), Request{Query: q, Before: before, Limit: 10}, w.now)

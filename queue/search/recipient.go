@@ -5,9 +5,8 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // This file defines the state of a recipient. Searches, selections, the admin API, the HTTP API and the web UI
@@ -18,30 +17,30 @@ import (
 const Expanded = "expanded"
 
 // finalStates maps the phases of completed recipients to their states.
-var finalStates = map[roster.Phase]string{
-	roster.Delivered: words.Delivered, roster.Failed: words.Failed, roster.Expired: words.Expired,
-	roster.Bounced: words.Bounced, roster.Removed: words.Removed, roster.Expanded: Expanded,
+var finalStates = map[state.Phase]string{
+	state.Delivered: syntax.Delivered, state.Failed: syntax.Failed, state.Expired: syntax.Expired,
+	state.Bounced: syntax.Bounced, state.Removed: syntax.Removed, state.Expanded: Expanded,
 }
 
-// StateOf returns the state of recipient n of a queued message at now. It never returns words.InDoubt, which
+// StateOf returns the state of recipient n of a queued message at now. It never returns syntax.InDoubt, which
 // only the history records.
 func StateOf(m *state.Message, n int, now time.Time) string {
 	switch r := &m.Recipients[n]; {
 	case !r.Phase.IsQueued():
 		return finalStates[r.Phase]
-	case m.Held, m.Suspended, r.Phase == roster.Held:
-		return words.HeldBack
-	case r.Phase == roster.InFlight:
-		return words.Sending
+	case m.Held, m.Suspended, r.Phase == state.Held:
+		return syntax.HeldBack
+	case r.Phase == state.InFlight:
+		return syntax.Sending
 	case r.Due.After(now):
-		return words.Deferred
+		return syntax.Deferred
 	}
-	return words.Due
+	return syntax.Due
 }
 
 // Recipient is a recipient of a queued or completed message.
 type Recipient struct {
-	// State is one of words.States, or Expanded.
+	// State is one of syntax.States, or Expanded.
 	State string
 	// Parent is 1 plus the index of the recipient that this one replaced, or 0 for none.
 	Parent uint32
@@ -50,7 +49,7 @@ type Recipient struct {
 	// Last is the latest of them, or the DSN that arrived afterward. Error is its kind of error.
 	Last  event.Attempt
 	Error event.ErrorKind
-	// AfterDelivery is set if the state is words.Bounced because a DSN arrived.
+	// AfterDelivery is set if the state is syntax.Bounced because a DSN arrived.
 	AfterDelivery bool
 	// MayBeDelivered is set if the outcome of an attempt is unknown, although State is neither delivered nor in doubt.
 	MayBeDelivered bool
@@ -72,7 +71,7 @@ func Recipients(history []state.Record, queued *state.Message, now time.Time) []
 		p := &m.recipients[n]
 		list[n] = Recipient{State: m.stateOf(n, now), Parent: p.parent, Tries: p.tries, Error: p.lastError, Edited: p.edited, Copy: p.isCopy}
 		list[n].MayBeDelivered = m.mayBeDelivered(n, now)
-		list[n].AfterDelivery = p.reported && list[n].State == words.Bounced
+		list[n].AfterDelivery = p.reported && list[n].State == syntax.Bounced
 		if p.last > 0 {
 			list[n].Last = m.attempts[p.last-1].Attempt
 		}
@@ -83,7 +82,7 @@ func Recipients(history []state.Record, queued *state.Message, now time.Time) []
 // recipient is a recipient as the history describes it.
 type recipient struct {
 	address mail.Address
-	phase   roster.Phase
+	phase   state.Phase
 	// inDoubt is set if the last attempt may have delivered the message, and reported if a DSN has arrived.
 	inDoubt, reported bool
 	// claimed is set while an attempt has no outcome, and doubted once one has ended in doubt.
@@ -106,25 +105,25 @@ type recipient struct {
 func (m *message) mayBeDelivered(n int, now time.Time) bool {
 	r := &m.recipients[n]
 	unknown := r.doubted || (r.claimed && r.isStopped())
-	return unknown && r.phase != roster.Delivered && m.stateOf(n, now) != words.InDoubt
+	return unknown && r.phase != state.Delivered && m.stateOf(n, now) != syntax.InDoubt
 }
 
 // isStopped reports whether an operator has removed or bounced the recipient.
-func (r *recipient) isStopped() bool { return r.phase == roster.Removed || r.phase == roster.Bounced }
+func (r *recipient) isStopped() bool { return r.phase == state.Removed || r.phase == state.Bounced }
 
 // stateOf returns the state of recipient n at now. While the message is queued, the replicated state takes
 // precedence over the history, except for what only the history records.
 func (m *message) stateOf(n int, now time.Time) string {
 	p := &m.recipients[n]
 	name := finalStates[m.recipients[n].phase]
-	if m.queued != nil && n < len(m.queued.Recipients) && p.phase != roster.Delivered {
+	if m.queued != nil && n < len(m.queued.Recipients) && p.phase != state.Delivered {
 		name = StateOf(m.queued, n, now)
 	}
 	switch {
-	case p.reported && name == words.Delivered:
-		return words.Bounced
-	case p.inDoubt && (name == words.Due || name == words.Deferred):
-		return words.InDoubt
+	case p.reported && name == syntax.Delivered:
+		return syntax.Bounced
+	case p.inDoubt && (name == syntax.Due || name == syntax.Deferred):
+		return syntax.InDoubt
 	}
 	return name
 }
@@ -134,11 +133,11 @@ func (m *message) stateOf(n int, now time.Time) string {
 func (m *message) isIn(n int, text string, now time.Time) bool {
 	switch name := m.stateOf(n, now); name {
 	case Expanded:
-		return !m.recipients[n].replaced && words.MatchesState(words.Delivered, text)
-	case words.InDoubt:
-		return words.MatchesState(name, text) || StateOf(m.queued, n, now) == text
+		return !m.recipients[n].replaced && syntax.MatchesState(syntax.Delivered, text)
+	case syntax.InDoubt:
+		return syntax.MatchesState(name, text) || StateOf(m.queued, n, now) == text
 	default:
-		return words.MatchesState(name, text)
+		return syntax.MatchesState(name, text)
 	}
 }
 
@@ -151,29 +150,29 @@ func (m *message) apply(r state.Record) {
 		m.update(e.Recipients, func(p *recipient) { p.claimed = false })
 	case *event.Dismissed:
 		m.dismissed = true
-	case *event.Requeued:
+	case *event.Resent:
 		m.resent = true
-	case *event.Doubted:
+	case *event.InDoubt:
 		m.update(e.Recipients, func(p *recipient) { p.doubted = true })
 		m.updateQueued(e.Recipients, func(p *recipient) { p.inDoubt = true })
 	case *event.Delivered:
-		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, roster.Delivered, event.ErrorNone)
+		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Delivered, event.ErrorNone)
 	case *event.Deferred:
 		m.update(e.Recipients, func(p *recipient) { p.claimed = false })
 		if e.Error != event.ErrorNone {
-			m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, roster.Pending, e.Error)
+			m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Pending, e.Error)
 		}
 	case *event.Failed:
-		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, roster.Failed, e.Error)
+		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Failed, e.Error)
 	case *event.Expired:
-		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, roster.Expired, e.Error)
+		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Expired, e.Error)
 	case *event.Removed:
-		m.finishAll(roster.Removed)
+		m.finishAll(state.Removed)
 	case *event.Bounced:
 		if len(e.Recipients) == 0 {
-			m.finishAll(roster.Bounced)
+			m.finishAll(state.Bounced)
 		}
-		m.updateQueued(e.Recipients, func(p *recipient) { p.phase = roster.Bounced })
+		m.updateQueued(e.Recipients, func(p *recipient) { p.phase = state.Bounced })
 	case *event.BounceReceived:
 		m.attempts = append(m.attempts, attempt{event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
 		if int(e.Recipient) < len(m.recipients) {
@@ -185,17 +184,17 @@ func (m *message) apply(r state.Record) {
 			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.droppedBy = e.Router })
 		}
 		if !e.More {
-			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.phase = roster.Expanded })
+			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.phase = state.Expanded })
 		}
 		for i := range e.Into {
 			m.addRecipient(e.Into[i].Recipient, e.Recipient+1)
 		}
 	case *event.Edited:
-		m.updateQueued(e.Drop, func(p *recipient) { p.phase = roster.Removed })
+		m.updateQueued(e.Drop, func(p *recipient) { p.phase = state.Removed })
 		for i := range e.Add {
 			if e.Add[i].Instead > 0 {
 				m.updateQueued([]uint32{e.Add[i].Instead - 1}, func(p *recipient) {
-					p.phase = roster.Expanded
+					p.phase = state.Expanded
 					p.redirected = true
 				})
 			}
@@ -215,17 +214,17 @@ func (m *message) addRecipient(r mail.Recipient, parent uint32) {
 
 // addAttempt records an attempt and moves its queued recipients to phase. A delivery also counts for those that
 // an operator has stopped during the attempt.
-func (m *message) addAttempt(a attempt, phase roster.Phase, kind event.ErrorKind) {
+func (m *message) addAttempt(a attempt, phase state.Phase, kind event.ErrorKind) {
 	m.attempts = append(m.attempts, a)
 	m.update(a.recipients, func(p *recipient) {
 		p.claimed = false
-		if !p.phase.IsQueued() && (phase != roster.Delivered || !p.isStopped()) {
+		if !p.phase.IsQueued() && (phase != state.Delivered || !p.isStopped()) {
 			return
 		}
 		p.phase = phase
 		p.inDoubt = false
 		p.tries++
-		if !p.reported || phase != roster.Delivered { // a DSN can be recorded before the delivery that it reports
+		if !p.reported || phase != state.Delivered { // a DSN can be recorded before the delivery that it reports
 			p.last = len(m.attempts)
 			p.lastError = kind
 		}
@@ -251,7 +250,7 @@ func (m *message) updateQueued(numbers []uint32, change func(*recipient)) {
 }
 
 // finishAll moves all queued recipients to phase.
-func (m *message) finishAll(phase roster.Phase) {
+func (m *message) finishAll(phase state.Phase) {
 	for i := range m.recipients {
 		if m.recipients[i].phase.IsQueued() {
 			m.recipients[i].phase = phase

@@ -8,7 +8,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -35,7 +35,7 @@ func TestStatesMatchPerRecipient(t *testing.T) {
 		&event.Failed{Recipients: []uint32{1}, Attempt: reply("unknown")},
 		&event.Expired{Recipients: []uint32{2}, Attempt: reply("timeout")},
 		&event.Deferred{Recipients: []uint32{3}, Attempt: reply("later"), Error: event.ErrorRecipient, Due: now.Add(time.Hour)},
-		&event.Doubted{Number: 1, Recipients: []uint32{4}})
+		&event.InDoubt{Number: 1, Recipients: []uint32{4}})
 	m, _ := summarize(history)
 	m.queued, _ = state.MessageAt(history, now)
 	for query, want := range map[string]struct {
@@ -72,7 +72,7 @@ func TestStatesMatchPerRecipient(t *testing.T) {
 		"login:corp.example":         {},
 		"application:bob":            {},
 	} {
-		q, err := words.Parse(query, now)
+		q, err := syntax.Parse(query, now)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestStatesMatchPerRecipient(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %+v, want %+v", query, got, want)
 		}
-		q.Scope = &words.Scope{Apps: []string{"bob"}}
+		q.Scope = &syntax.Scope{Apps: []string{"bob"}}
 		if _, ok := m.match(q, now); ok || MatchesQueued(q, m.queued, nil, now) {
 			t.Errorf("%s matches outside its scope", query)
 		}
@@ -113,7 +113,7 @@ func TestHistoryAgreesWithStateMachine(t *testing.T) {
 				{claim, &event.Delivered{Recipients: one, Attempt: try}},
 				{claim, &event.Failed{Recipients: one, Attempt: try}},
 				{claim, &event.Deferred{Recipients: one, Attempt: try, Error: event.ErrorRecipient}},
-				{claim, &event.Doubted{Number: try.Number, Recipients: one}},
+				{claim, &event.InDoubt{Number: try.Number, Recipients: one}},
 				{&event.Expired{Recipients: one}},
 				{&event.Expanded{Recipient: n, Into: []event.Child{{Recipient: child}}}},
 				{&event.Edited{Count: count, Drop: one}},
@@ -126,7 +126,7 @@ func TestHistoryAgreesWithStateMachine(t *testing.T) {
 		var want, got []string
 		for n := range queued.Recipients {
 			if want = append(want, StateOf(queued, n, now)); queued.Recipients[n].Phase.IsQueued() {
-				want[n] = words.Removed
+				want[n] = syntax.Removed
 			}
 		}
 		for _, r := range Recipients(append(history, state.Record{Event: &event.Removed{}}), nil, now) {

@@ -4,18 +4,18 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
 // SelectsRecipients reports whether q can be about only some recipients of a message, and so needs its history.
-func SelectsRecipients(q words.Query) bool {
-	return slices.ContainsFunc(q.Terms, func(t words.Term) bool { return !dependsOnAcceptance(t.Kind) })
+func SelectsRecipients(q syntax.Query) bool {
+	return slices.ContainsFunc(q.Terms, func(t syntax.Term) bool { return !dependsOnAcceptance(t.Kind) })
 }
 
 // MatchRecipients returns a function that reports whether a search for q finds a message at now, and is about its
 // recipient n. queued is nil if the message has completed.
-func MatchRecipients(q words.Query, history []state.Record, queued *state.Message, now time.Time) func(n uint32) bool {
+func MatchRecipients(q syntax.Query, history []state.Record, queued *state.Message, now time.Time) func(n uint32) bool {
 	view := NewView(history, queued, q.HidesCopies())
 	m, ok := summarize(view.History)
 	var selected selection
@@ -33,9 +33,9 @@ func MatchRecipients(q words.Query, history []state.Record, queued *state.Messag
 }
 
 // selectByReply returns those of the given recipients that have got the replies that q asks for.
-func (m *message) selectByReply(q words.Query, among selection) (selected selection, ok bool) {
+func (m *message) selectByReply(q syntax.Query, among selection) (selected selection, ok bool) {
 	for _, t := range q.Terms {
-		if t.Not || (t.Kind != words.Reply && t.Kind != words.Text) || (t.Kind == words.Text && m.matchesTextOutsideReplies(&t)) {
+		if t.Not || (t.Kind != syntax.Reply && t.Kind != syntax.Text) || (t.Kind == syntax.Text && m.matchesTextOutsideReplies(&t)) {
 			continue
 		}
 		replied := make(selection, len(m.recipients))

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
 )
 
 // Request is a search of one shard.
 type Request struct {
-	Query words.Query `json:"query"`
+	Query syntax.Query `json:"query"`
 	// Before restricts the search to lower IDs. If it is empty, the search starts with the newest message.
 	Before mail.MessageID `json:"before,omitempty"`
 	Limit  int            `json:"limit"`
@@ -52,7 +52,7 @@ type Shard struct {
 	Count func() (uint64, error)
 	// Index returns the candidate messages with IDs below before and not older than from. open is the number
 	// of queued messages. It fails if scanning the history is better, and is nil if there is no index.
-	Index func(q words.Query, open int, from time.Time, before mail.MessageID) (Walk, error)
+	Index func(q syntax.Query, open int, from time.Time, before mail.MessageID) (Walk, error)
 }
 
 // Walk iterates over the candidates that an index has found. It is not safe for concurrent use.
@@ -87,7 +87,7 @@ func (sh Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, e
 		}
 	}
 	err = sh.View(func(r state.Reader) {
-		s := &scan{ctx: ctx, r: r, req: req, now: now, timeline: sh.Timeline, days: state.Days(r)}
+		s := &scan{ctx: ctx, r: r, req: req, now: now, timeline: sh.Timeline, days: state.HistoryDays(r)}
 		if req.Query.OnlyQueued() {
 			s.days = nil // no completed message can match
 		}
@@ -95,7 +95,7 @@ func (sh Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, e
 			s.days = slices.DeleteFunc(slices.Clone(s.days), func(day uint32) bool { return day < keys.DayOf(touched) })
 		}
 		p = s.page(walk)
-		p.Since = sh.Timeline.Wall(historyStart(r, state.Days(r)))
+		p.Since = sh.Timeline.Wall(historyStart(r, state.HistoryDays(r)))
 	})
 	return p, err
 }
@@ -185,7 +185,7 @@ func (s *scan) finishIfFull(p *Page) bool {
 // followIndex checks the index's candidates and adds the matches to p. It reports whether the page is done. If
 // not, the history below req.Before remains to be scanned.
 func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
-	if walk.Open() && state.Count(s.r).Messages > 0 {
+	if walk.Open() && state.ReadCounts(s.r).Messages > 0 {
 		var open []mail.MessageID
 		state.EachQueuedWith(s.r, "", lastID, requiredTraits(s.req.Query), func(id mail.MessageID, possible bool) bool {
 			if possible {
@@ -229,11 +229,11 @@ func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 }
 
 // requiredTraits returns the traits without which a queued message cannot match q.
-func requiredTraits(q words.Query) (needs state.Traits) {
+func requiredTraits(q syntax.Query) (needs state.Traits) {
 	for _, t := range q.Terms {
-		if t.Kind == words.Is && !t.Not {
-			needs.Held = needs.Held || t.Text == words.HeldBack
-			needs.Doubted = needs.Doubted || t.Text == words.InDoubt
+		if t.Kind == syntax.Is && !t.Not {
+			needs.Held = needs.Held || t.Text == syntax.HeldBack
+			needs.Doubted = needs.Doubted || t.Text == syntax.InDoubt
 		}
 	}
 	return needs
@@ -254,7 +254,7 @@ func historyStart(r state.Reader, days []uint32) time.Time {
 	if len(days) > 0 {
 		first = keys.DayEnd(days[0]).Add(-24 * time.Hour)
 	}
-	if state.Count(r).Messages == 0 {
+	if state.ReadCounts(r).Messages == 0 {
 		return first
 	}
 	state.EachQueued(r, "", func(id mail.MessageID) bool {

@@ -7,10 +7,9 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/memory"
 )
 
 // envelopeCounter counts the lookups of envelopes.
@@ -28,7 +27,7 @@ func (c envelopeCounter) Get(key []byte) ([]byte, bool) {
 
 // A search loads neither many more messages than its page has, nor those whose status rules them out.
 func TestSearchLoadsFewMessages(t *testing.T) {
-	rows := &memory.Rows{}
+	rows := &state.MemoryRows{}
 	now := time.Now().UTC().Truncate(time.Millisecond)
 	apply := func(id mail.MessageID, e event.Event) {
 		t.Helper()
@@ -48,11 +47,11 @@ func TestSearchLoadsFewMessages(t *testing.T) {
 	apply(ids[5], &event.Held{By: "op"})
 	apply(ids[7], &event.Held{By: "op", Recipients: []uint32{1}})
 	apply(ids[9], &event.Claimed{Number: 1, Recipients: []uint32{0}, By: event.Process{Node: "n1", Boot: 1}})
-	apply(ids[9], &event.Doubted{Number: 1, Recipients: []uint32{0}})
+	apply(ids[9], &event.InDoubt{Number: 1, Recipients: []uint32{0}})
 	newest := slices.Clone(ids[1975:])
 	slices.Reverse(newest)
 	for typed, want := range map[string][]mail.MessageID{"": newest, "-is:held": newest, "is:held": {ids[7], ids[5]}, "is:in-doubt": {ids[9]}} {
-		q, err := words.Parse(typed, now)
+		q, err := syntax.Parse(typed, now)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,14 +15,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
 	"quorumta/queue/search/index"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 // world simulates several days of mail in one shard.
@@ -34,14 +33,14 @@ type world struct {
 	open []mail.MessageID
 
 	mu    sync.Mutex // guards state
-	state *memory.Rows
+	state *state.MemoryRows
 	feed  *feed.Feed[state.Record]
 	index *index.Index
 	stop  func()
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, rand: rand.New(rand.NewPCG(1, 2)), state: &memory.Rows{}, dir: filepath.Join(t.TempDir(), "index")}
+	w := &world{t: t, rand: rand.New(rand.NewPCG(1, 2)), state: &state.MemoryRows{}, dir: filepath.Join(t.TempDir(), "index")}
 	w.now = time.Now().UTC().Truncate(time.Millisecond).Add(-5 * 24 * time.Hour)
 	w.start()
 	t.Cleanup(func() { w.stop() })
@@ -68,7 +67,7 @@ func (w *world) view(f func(state.Reader)) error {
 }
 
 func (w *world) count() (open uint64, err error) {
-	err = w.view(func(r state.Reader) { open = state.Count(r).Messages })
+	err = w.view(func(r state.Reader) { open = state.ReadCounts(r).Messages })
 	return open, err
 }
 
@@ -158,7 +157,7 @@ func (w *world) try() {
 func (w *world) checkSearches(queries ...string) {
 	w.t.Helper()
 	for _, typed := range queries {
-		q, err := words.Parse(typed, w.now)
+		q, err := syntax.Parse(typed, w.now)
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -179,7 +178,7 @@ func (w *world) checkSearches(queries ...string) {
 			for {
 				shard := Shard{View: w.view, Count: w.count}
 				if x != nil {
-					shard.Index = func(q words.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
+					shard.Index = func(q syntax.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
 						return x.Find(1, index.Clauses(q), open, from, before)
 					}
 				}
@@ -218,7 +217,7 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 			w.t.Fatal(err)
 		}
 	}
-	first := state.Days(w.state)[0]
+	first := state.HistoryDays(w.state)[0]
 	report := func(history []state.Record) {
 		accepted, _ := history[0].Event.(*event.Accepted)
 		for _, r := range history {
@@ -238,7 +237,7 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 			}
 		}
 	}
-	for _, day := range state.Days(w.state) {
+	for _, day := range state.HistoryDays(w.state) {
 		state.EachCompleted(w.state, day, "", "~", func(p state.CompletedMessage) bool { report(p.History()); return true })
 	}
 	state.EachQueued(w.state, "", func(id mail.MessageID) bool {
@@ -304,7 +303,7 @@ func TestIndexMatchesHistoryScan(t *testing.T) {
 	w.start()
 	w.checkSearches(testQueries...)
 	w.checkCounts("after what happened meanwhile")
-	days := state.Days(w.state)
+	days := state.HistoryDays(w.state)
 	w.now = w.now.Add(30 * time.Hour)
 	w.apply("", &event.Pruned{Day: days[0]})
 	w.stop()
@@ -348,11 +347,11 @@ func TestTimedOutSearchReturnsCursor(t *testing.T) {
 		w.addMessage()
 	}
 	w.checkSearches("ann@a.example")
-	q, err := words.Parse("ann@a.example", w.now)
+	q, err := syntax.Parse("ann@a.example", w.now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	shard := Shard{View: w.view, Count: w.count, Index: func(q words.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
+	shard := Shard{View: w.view, Count: w.count, Index: func(q syntax.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
 		return w.index.Find(1, index.Clauses(q), open, from, before)
 	}}
 	canceled, cancel := context.WithCancel(t.Context())

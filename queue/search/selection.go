@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 )
 
 // selection marks some recipients of a message, by index. A nil selection has all of them.
@@ -20,7 +20,7 @@ func (s selection) hasAny(recipients []uint32) bool {
 
 // selectRecipients returns the recipients that q is about: those that it names, and that were tried at a host
 // or wait for a next hop that it names. A word that also matches the sender, login, client or subject is about the whole message.
-func (m *message) selectRecipients(q words.Query) selection {
+func (m *message) selectRecipients(q syntax.Query) selection {
 	var names, hosts []string
 	byState := false
 	for i := range q.Terms {
@@ -29,34 +29,34 @@ func (m *message) selectRecipients(q words.Query) selection {
 			continue
 		}
 		switch {
-		case t.Kind == words.Is:
+		case t.Kind == syntax.Is:
 			byState = true
-		case t.Kind == words.Host:
+		case t.Kind == syntax.Host:
 			hosts = append(hosts, t.Text)
-		case t.Kind == words.To:
+		case t.Kind == syntax.To:
 			names = append(names, t.Text)
 		case t.Word != "":
-			if m.matchesRecipient(t.Word) && !m.matchesAuthor(t.Word) && !words.ContainsWords(words.Plain(m.subject()), t.Text) {
+			if m.matchesRecipient(t.Word) && !m.matchesAuthor(t.Word) && !syntax.ContainsWords(syntax.Plain(m.subject()), t.Text) {
 				names = append(names, t.Word)
 			}
-		case t.Kind != words.Address && t.Kind != words.Place, m.matchesAuthor(t.Text): // the term does not select recipients
+		case t.Kind != syntax.Address && t.Kind != syntax.Place, m.matchesAuthor(t.Text): // the term does not select recipients
 		case m.matchesRecipient(t.Text):
 			names = append(names, t.Text)
-		case t.Kind == words.Place && !matchesClient(&m.accepted.Client, t.Text):
+		case t.Kind == syntax.Place && !matchesClient(&m.accepted.Client, t.Text):
 			hosts = append(hosts, t.Text)
 		}
 	}
 	var selected selection
 	if len(names) > 0 {
 		selected = m.selectWithReplacements(func(p *recipient) bool {
-			return slices.ContainsFunc(names, func(name string) bool { return words.MatchesAddress(p.address, name) })
+			return slices.ContainsFunc(names, func(name string) bool { return syntax.MatchesAddress(p.address, name) })
 		})
 	}
 	if len(hosts) > 0 {
 		selected = m.selectTriedAt(hosts, selected, byState)
 	}
 	for i := range q.Terms {
-		if t := &q.Terms[i]; t.Kind == words.NextHop {
+		if t := &q.Terms[i]; t.Kind == syntax.NextHop {
 			selected = m.selectWaitingFor(q.Hops, t.Text, selected)
 		}
 	}
@@ -64,7 +64,7 @@ func (m *message) selectRecipients(q words.Query) selection {
 }
 
 // selectWaitingFor returns those of the given recipients that wait for a next hop. There are none if filter is nil.
-func (m *message) selectWaitingFor(filter words.HopFilter, hop string, among selection) selection {
+func (m *message) selectWaitingFor(filter syntax.HopFilter, hop string, among selection) selection {
 	waiting := make(selection, len(m.recipients))
 	if m.queued == nil || filter == nil {
 		return waiting
@@ -79,10 +79,10 @@ func (m *message) selectWaitingFor(filter words.HopFilter, hop string, among sel
 
 // selectByState tests the "is:" terms of q on the given recipients. It returns the recipients that are in all of
 // the states or, if different recipients satisfy the terms, in any of them.
-func (m *message) selectByState(q words.Query, among selection, now time.Time) (selected selection, ok bool) {
+func (m *message) selectByState(q syntax.Query, among selection, now time.Time) (selected selection, ok bool) {
 	var found []selection
 	for i := range q.Terms {
-		if t := &q.Terms[i]; t.Kind == words.Is {
+		if t := &q.Terms[i]; t.Kind == syntax.Is {
 			matching, ok := m.matchState(t, among, now)
 			if !ok {
 				return nil, false
@@ -111,14 +111,14 @@ func (m *message) selectByState(q words.Query, among selection, now time.Time) (
 // matchState tests one "is:" term, and returns the recipients that satisfy it. A state needs one recipient, and
 // its negation excludes a message that has one, so that "-is:held" never selects held mail. Ended is the negation
 // of Open, and "-is:delivered" needs one recipient that has not been delivered.
-func (m *message) matchState(t *words.Term, among selection, now time.Time) (selection, bool) {
+func (m *message) matchState(t *syntax.Term, among selection, now time.Time) (selection, bool) {
 	text := t.Text
 	not := t.Not
 	switch {
-	case text == words.Ended:
-		text = words.Open
+	case text == syntax.Ended:
+		text = syntax.Open
 		not = !not
-	case text == words.Delivered && not:
+	case text == syntax.Delivered && not:
 		return m.filter(among, func(n int) bool { return m.stateOf(n, now) != Expanded && !m.isIn(n, text, now) })
 	}
 	matching, ok := m.filter(among, func(n int) bool { return m.isIn(n, text, now) })

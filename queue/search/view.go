@@ -5,7 +5,6 @@ import (
 
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/roster"
 )
 
 // View is a message as a caller sees it. A team or an application sees its mail as if the relay had added no blind
@@ -67,24 +66,24 @@ func (v *View) RecordIndex(i int) (int, bool) {
 func (v *View) HidesHistory() bool { return v.records != nil }
 
 // revealsCopies reports whether a message has anything that a view must hide.
-func revealsCopies(a *event.Accepted, recipients []roster.Recipient) bool {
+func revealsCopies(a *event.Accepted, recipients []state.Recipient) bool {
 	return a.JournalReport != "" || len(a.CopyRules()) > 0 ||
-		slices.ContainsFunc(recipients, func(r roster.Recipient) bool { return r.Copy || r.Apart })
+		slices.ContainsFunc(recipients, func(r state.Recipient) bool { return r.Copy || r.Apart })
 }
 
 // listRecipients returns the addresses and origins of all recipients in a history.
-func listRecipients(history []state.Record) (list []roster.Recipient) {
+func listRecipients(history []state.Record) (list []state.Recipient) {
 	for _, record := range history {
 		switch e := record.Event.(type) {
 		case *event.Accepted:
 			list = append(list, envelopeOf(e)...)
 		case *event.Expanded:
 			for _, c := range e.Into {
-				list = append(list, roster.Recipient{Recipient: c.Recipient, Origin: roster.Origin{Parent: e.Recipient + 1, Apart: c.Apart}})
+				list = append(list, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: e.Recipient + 1, Apart: c.Apart}})
 			}
 		case *event.Edited:
 			for _, added := range e.Add {
-				list = append(list, roster.Recipient{Recipient: added.Recipient, Origin: roster.Origin{Parent: added.Instead}})
+				list = append(list, state.Recipient{Recipient: added.Recipient, Origin: state.Origin{Parent: added.Instead}})
 			}
 		}
 	}
@@ -92,8 +91,8 @@ func listRecipients(history []state.Record) (list []roster.Recipient) {
 }
 
 // envelopeOf returns the recipients with which a message was accepted.
-func envelopeOf(a *event.Accepted) []roster.Recipient {
-	list := make([]roster.Recipient, len(a.Envelope.Recipients))
+func envelopeOf(a *event.Accepted) []state.Recipient {
+	list := make([]state.Recipient, len(a.Envelope.Recipients))
 	for i := range list {
 		list[i].Recipient = a.Envelope.Recipients[i]
 	}
@@ -105,7 +104,7 @@ type numbering []int
 
 // numberRecipients numbers the recipients that are not blind copies. A router adds copies by expanding a recipient
 // into them and itself; the two then share an index.
-func numberRecipients(recipients []roster.Recipient) numbering {
+func numberRecipients(recipients []state.Recipient) numbering {
 	isAlias := map[uint32]bool{}
 	for i := range recipients {
 		if r := &recipients[i]; r.Parent > 0 && !r.Copy && !r.Apart {

@@ -61,7 +61,7 @@ func (f *historyFilter) convert(ev event.Event) event.Event {
 	case *event.Returned:
 		c := *e
 		return f.inAttempt(&c, &c.Recipients, &c.Number)
-	case *event.Doubted:
+	case *event.InDoubt:
 		c := *e
 		return f.inAttempt(&c, &c.Recipients, &c.Number)
 	case *event.Deferred:
@@ -82,7 +82,7 @@ func (f *historyFilter) convert(ev event.Event) event.Event {
 	case *event.Warned:
 		c := *e
 		return f.about(&c, &c.Recipients)
-	case *event.Requeued:
+	case *event.Resent:
 		c := *e
 		return f.about(&c, &c.Recipients)
 	case *event.Dismissed:

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )
 
@@ -46,8 +46,8 @@ func describeCursor(f *codec.Fields, p *ApplicationCursor) {
 	f.Uint32(3, &p.N)
 }
 
-// applicationNumber returns the hash that identifies an application in keys and rows, or 0 for "".
-func applicationNumber(name string) uint64 {
+// applicationHash returns the hash that identifies an application in keys and rows, or 0 for "".
+func applicationHash(name string) uint64 {
 	if name == "" {
 		return 0
 	}
@@ -64,16 +64,16 @@ type appEventPosition struct {
 
 // setApplications records under which applications the events of a message are indexed: all that a.VisibleTo
 // accepts.
-func (s *status) setApplications(a *event.Accepted) {
-	s.application = applicationNumber(a.Application.Name)
+func (s *messageStatus) setApplications(a *event.Accepted) {
+	s.application = applicationHash(a.Application.Name)
 	if name := a.AssignedName(); name != a.Application.Name {
-		s.assigned = applicationNumber(name)
+		s.assigned = applicationHash(name)
 	}
 }
 
 // indexRecords adds the draft's new records to the event index of each of its applications. It must be called
 // before they are written.
-func (ap *applier) indexRecords(d *draft) {
+func (ap *entryApplier) indexRecords(d *draft) {
 	for _, application := range [...]uint64{d.st.application, d.st.assigned} {
 		if application != 0 {
 			ap.indexRecordsUnder(d, application)
@@ -82,7 +82,7 @@ func (ap *applier) indexRecords(d *draft) {
 }
 
 // indexRecordsUnder adds the draft's new records to the event index of one application.
-func (ap *applier) indexRecordsUnder(d *draft, application uint64) {
+func (ap *entryApplier) indexRecordsUnder(d *draft, application uint64) {
 	day := keys.DayOf(d.at)
 	if ap.shard.appEvents.first == 0 {
 		ap.shard.appEvents.first = day
@@ -96,7 +96,7 @@ func (ap *applier) indexRecordsUnder(d *draft, application uint64) {
 }
 
 // pruneAppEvents deletes the application event index up to and including a day.
-func (ap *applier) pruneAppEvents(day uint32) {
+func (ap *entryApplier) pruneAppEvents(day uint32) {
 	l := &ap.shard.appEvents
 	if l.first == 0 || l.first > day {
 		return
@@ -138,7 +138,7 @@ func ApplicationEvents(r Reader, application string, after ApplicationCursor, fr
 	if !after.Before(l.newest) {
 		return after
 	}
-	number := applicationNumber(application)
+	number := applicationHash(application)
 	for day := max(after.Day, from, l.first); day <= l.newest.Day; day++ {
 		lo := keys.ApplicationEventKey(day, number, 0, 0)
 		if day == after.Day {

@@ -144,13 +144,13 @@ func TestApplicationKeysLastTheirStatedTime(t *testing.T) {
 	if r != Applied {
 		t.Fatalf("accept() = %v, want Applied", r)
 	}
-	if _, r := f.accept(epoch.Add(6*24*time.Hour), "shop", "invoice"); r != Repeated {
+	if _, r := f.accept(epoch.Add(6*24*time.Hour), "shop", "invoice"); r != Resubmitted {
 		t.Errorf("accept() after six days = %s, want Repeated", r)
 	}
 	if _, r := f.accept(epoch.Add(6*24*time.Hour), "", "invoice"); r != Applied {
 		t.Errorf("accept() without an application = %s, want Applied", r)
 	}
-	var key event.Key
+	var key event.DedupKey
 	copy(key[:], "invoice")
 	delete(f.s, string(keys.DeduplicationKey(0, key)))
 	if id := FindByDeduplicationKey(f.s, key); id != first {

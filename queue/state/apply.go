@@ -6,10 +6,9 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // Apply applies the groups of an entry that was committed at index in term, and returns one result per group.
@@ -37,7 +36,7 @@ func (w copyingWriter) Delete(key []byte) { w.Writer.Delete(bytes.Clone(key)) }
 
 // Applier applies consecutive log entries and reuses its buffers between them. It is not safe for concurrent
 // use. The zero value is ready.
-type Applier struct{ f applier }
+type Applier struct{ f entryApplier }
 
 // Completed returns the messages that the last entry completed. The slice is valid until the next Apply.
 func (a *Applier) Completed() []mail.MessageID { return a.f.completed }
@@ -52,16 +51,16 @@ func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 	f.w = w
 	f.proposedTerm = e.Term
 	f.term = term
-	f.shard = shard{}
+	f.shard = shardRow{}
 	f.appEventPosition = appEventPosition{index: index}
 	f.completed = f.completed[:0]
 	clear(f.changes)
 	f.changes = f.changes[:0]
 	if row, ok := r.Get(f.key.Shard()); ok {
-		mustRead(f.key.Shard(), codec.Get(&f.in, row, &f.shard, describeShard))
+		panicIfCorrupt(f.key.Shard(), codec.Get(&f.in, row, &f.shard, describeShard))
 	}
 	f.wall = e.Wall
-	f.totals = openTotals{}
+	f.totals = currentTotals{}
 	previous := f.shard.last
 	results := make([]Result, len(e.Groups))
 	for i := range e.Groups {
@@ -82,25 +81,25 @@ func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 	return results
 }
 
-// applier holds the state for applying one entry.
-type applier struct {
+// entryApplier holds the state for applying one entry.
+type entryApplier struct {
 	r Reader
 	w Writer
 	// proposedTerm is the term in which the entry was proposed, and term the one in which it was committed.
 	proposedTerm, term uint64
 	appEventPosition
 	// shard is written back once, after the last group.
-	shard shard
+	shard shardRow
 	// wall is the entry's wall-clock time, or zero before format version 12.
 	wall   time.Time
-	totals openTotals
+	totals currentTotals
 	// The remaining fields are reusable scratch space for keys, encoding and decoding.
 	key     keys.Buffer
 	in, out codec.Fields
 	entry   Record
 	bare    event.Accepted
 	claim   Claim
-	closed  records
+	closed  historyRow
 	// firstDraft is the current group's first draft. Most groups need no other.
 	firstDraft draft
 	// lastAccepted caches a result of acceptedOf.
@@ -114,12 +113,12 @@ type applier struct {
 }
 
 // applyGroup checks a group's term and timestamp, applies it, and returns the result.
-func (ap *applier) applyGroup(g *event.Group) Result {
+func (ap *entryApplier) applyGroup(g *event.Group) Result {
 	if g.At.IsZero() || len(g.Events) == 0 {
 		return Malformed
 	}
-	if ap.proposedTerm != ap.term && slices.ContainsFunc(g.Events, bindsTerm) {
-		return Late
+	if ap.proposedTerm != ap.term && slices.ContainsFunc(g.Events, isBoundToTerm) {
+		return WrongTerm
 	}
 	if g.At.Before(ap.shard.last) {
 		g.At = ap.shard.last
@@ -131,13 +130,13 @@ func (ap *applier) applyGroup(g *event.Group) Result {
 	return result
 }
 
-// bindsTerm reports whether the event is valid only in the term in which it was decided: claims, doubts and
+// isBoundToTerm reports whether the event is valid only in the term in which it was decided: claims, doubts and
 // decisions based on time (PROTOCOL 14).
-func bindsTerm(e event.Event) bool {
+func isBoundToTerm(e event.Event) bool {
 	switch e := e.(type) {
-	case *event.Claimed, *event.Doubted, *event.Expired, *event.Warned, *event.Pruned, *event.Swept, *event.Discarded:
+	case *event.Claimed, *event.InDoubt, *event.Expired, *event.Warned, *event.Pruned, *event.Swept, *event.Discarded:
 		return true
-	case *event.Unnoted:
+	case *event.EntryDeleted:
 		return !e.Until.IsZero()
 	case *event.Dismissed:
 		return e.By == ""
@@ -147,7 +146,7 @@ func bindsTerm(e event.Event) bool {
 
 // dispatch applies a group according to its first event. An event about the shard, an upload or a shared entry
 // must be alone in its group.
-func (ap *applier) dispatch(g event.Group, at time.Time) Result {
+func (ap *entryApplier) dispatch(g event.Group, at time.Time) Result {
 	single := len(g.Events) == 1
 	switch e := g.Events[0].(type) {
 	case *event.Pruned:
@@ -177,7 +176,7 @@ func (ap *applier) dispatch(g event.Group, at time.Time) Result {
 		if single && g.ID != "" {
 			return ap.storePart(g.ID, e, at)
 		}
-	case *event.Noted, *event.Unnoted:
+	case *event.EntrySet, *event.EntryDeleted:
 		if single && g.ID != "" {
 			return ap.applyNote(g.ID, e, at)
 		}
@@ -201,9 +200,9 @@ func (ap *applier) dispatch(g event.Group, at time.Time) Result {
 		if single && g.ID != "" {
 			return ap.abandon(g.ID, e, at)
 		}
-	case *event.Requeued:
+	case *event.Resent:
 		return ap.applyRequeued(g, e, at)
-	case *event.BounceEnded:
+	case *event.BounceCompleted:
 		if single {
 			return ap.endBounce(g.ID, e, at)
 		}
@@ -220,7 +219,7 @@ func (ap *applier) dispatch(g event.Group, at time.Time) Result {
 		if g.ID != "" {
 			return ap.applyMessageGroup(g, at)
 		}
-	case *event.Doubted:
+	case *event.InDoubt:
 		if single && e.Recalled {
 			return ap.applyRecalledDoubt(g.ID, e, at)
 		}
@@ -241,11 +240,11 @@ func (ap *applier) dispatch(g event.Group, at time.Time) Result {
 // An outcome affects only the recipients for which it is still current, possibly none. The group is Stale only
 // if no event has any effect. A recipient that a late Delivered has completed therefore does not block the
 // outcome of the others.
-func (ap *applier) applyMessageGroup(g event.Group, at time.Time) Result {
+func (ap *entryApplier) applyMessageGroup(g event.Group, at time.Time) Result {
 	var reports []*event.Accepted
 	var effects groupEffects
 	d, events, result := ap.draftForGroup(g, at)
-	if result == Unknown && slices.ContainsFunc(g.Events, prevails) {
+	if result == UnknownMessage && slices.ContainsFunc(g.Events, overridesRemoval) {
 		return ap.applyLateDeliveries(g, at)
 	}
 	if result != Applied {
@@ -297,11 +296,11 @@ func hasJournalReport(a *event.Accepted, reports []*draft) bool {
 }
 
 // withdrawJournalReport removes the journal report of a message that was withdrawn before any attempt.
-func (ap *applier) withdrawJournalReport(report mail.MessageID, at time.Time) {
+func (ap *entryApplier) withdrawJournalReport(report mail.MessageID, at time.Time) {
 	if report == "" {
 		return
 	}
-	if d, open := ap.loadDraft(report, at); open && d.closeAll(roster.Removed) == Applied {
+	if d, open := ap.loadDraft(report, at); open && d.closeAll(Removed) == Applied {
 		d.records = append(d.records, ap.encodeRecord(at, &event.Removed{By: "quorumta", Why: "its message was withdrawn"}))
 		ap.commit(d)
 	}
@@ -309,14 +308,14 @@ func (ap *applier) withdrawJournalReport(report mail.MessageID, at time.Time) {
 
 // draftForGroup returns the draft of the group's new or queued message, and the events that remain to be
 // applied.
-func (ap *applier) draftForGroup(g event.Group, at time.Time) (*draft, []event.Event, Result) {
+func (ap *entryApplier) draftForGroup(g event.Group, at time.Time) (*draft, []event.Event, Result) {
 	if a, ok := g.Events[0].(*event.Accepted); ok && a.ID == g.ID {
 		d, result := ap.accept(a, at)
 		return d, g.Events[1:], result
 	}
 	d, ok := ap.loadDraft(g.ID, at)
 	if !ok {
-		return nil, nil, Unknown
+		return nil, nil, UnknownMessage
 	}
 	return d, g.Events, Applied
 }
@@ -325,7 +324,7 @@ func (ap *applier) draftForGroup(g event.Group, at time.Time) (*draft, []event.E
 // (PROTOCOL 16).
 func isOutcome(e event.Event) bool {
 	switch e.Kind() {
-	case event.KindReturned, event.KindDoubted, event.KindDelivered, event.KindDeferred,
+	case event.KindReturned, event.KindInDoubt, event.KindDelivered, event.KindDeferred,
 		event.KindFailed, event.KindExpired, event.KindWarned:
 		return true
 	}
@@ -337,7 +336,7 @@ type groupEffects struct {
 	// anyApplied means that an event took effect. hasFailure means that an event calls for a bounce or delay
 	// warning, and failureApplied that such an event took effect.
 	anyApplied, hasFailure, failureApplied bool
-	// keepFailed means that a failure with Notice.KeepFailed took effect.
+	// keepFailed means that a failure with BounceLink.KeepFailed took effect.
 	keepFailed bool
 }
 
@@ -348,14 +347,14 @@ func (g *groupEffects) add(e event.Event, applied bool) {
 	case event.KindFailed, event.KindExpired, event.KindWarned, event.KindBounced:
 		g.hasFailure = true
 		g.failureApplied = g.failureApplied || applied
-		notice, _ := event.NoticeOf(e)
+		notice, _ := event.BounceLinkOf(e)
 		g.keepFailed = g.keepFailed || (applied && notice.KeepFailed)
 	}
 }
 
 // acceptReports returns the drafts of the DSNs and journal reports in a group. It drops them if all of the
 // group's failures were stale.
-func (ap *applier) acceptReports(cause mail.MessageID, reports []*event.Accepted, effects groupEffects, at time.Time) ([]*draft, Result) {
+func (ap *entryApplier) acceptReports(cause mail.MessageID, reports []*event.Accepted, effects groupEffects, at time.Time) ([]*draft, Result) {
 	if effects.hasFailure && !effects.failureApplied {
 		return nil, Applied
 	}

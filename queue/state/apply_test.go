@@ -28,13 +28,13 @@ func TestMessageLifecycle(t *testing.T) {
 	if r := apply(now, a); r != Duplicate {
 		t.Fatalf("applying Accepted again = %v, want Duplicate", r)
 	}
-	if rows := Due(s, DueRow{}, now, 10); len(rows) != 1 || rows[0].ID != id {
+	if rows := DueRows(s, DueRow{}, now, 10); len(rows) != 1 || rows[0].ID != id {
 		t.Fatalf("Due() = %v, want only %s", rows, id)
 	}
 	if r := apply(now, &event.Claimed{Number: 1, Recipients: []uint32{0, 1}}); r != Applied {
 		t.Fatalf("applying Claimed = %v, want Applied", r)
 	}
-	if c := Count(s); c != (Counts{Messages: 1, InFlight: 1, Content: 5}) {
+	if c := ReadCounts(s); c != (Counts{Messages: 1, InFlight: 1, Content: 5}) {
 		t.Fatalf("Count() = %+v, want 1 message in flight with 5 bytes", c)
 	}
 	if r := apply(now, &event.Delivered{Recipients: []uint32{0, 1}, Attempt: event.Attempt{Number: 1}}); r != Applied {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )
 
@@ -112,7 +112,7 @@ func (l *AuditLog) EpochOf(number uint64) (epoch uint32) {
 }
 
 // applyAudited applies an Audited event. It is Stale if the records to delete are not the oldest of their class.
-func (ap *applier) applyAudited(e *event.Audited, at time.Time) Result {
+func (ap *entryApplier) applyAudited(e *event.Audited, at time.Time) Result {
 	if e.Epoch == 0 {
 		return Malformed
 	}

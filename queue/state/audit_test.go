@@ -52,7 +52,7 @@ func TestAuditLog(t *testing.T) {
 	if after, ok := l.Position(5, 8); after != 3 || !ok || l.EpochOf(3) != 5 || l.EpochOf(4) != 9 {
 		t.Errorf("Position() = %d, %t in %+v, want 3", after, ok, l)
 	}
-	if _, ok := l.Position(6, 1); ok || Empty(s) || l.Classes[0].Bytes != 2+auditOverhead {
+	if _, ok := l.Position(6, 1); ok || IsEmpty(s) || l.Classes[0].Bytes != 2+auditOverhead {
 		t.Errorf("log = %+v, want no epoch 6, a shard that is not empty, and one record's cost in class 0", l)
 	}
 }

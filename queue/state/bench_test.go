@@ -7,7 +7,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/recent"
+	"quorumta/queue/state/rowcache"
 )
 
 // BenchmarkFold applies a message's lifecycle: accepted, then claimed and delivered in groups of recipients.
@@ -88,7 +88,7 @@ func (void) DeleteRange(_, _ []byte)                        {}
 // BenchmarkLife measures the lifecycle of single-recipient messages on a leader, from log bytes to cached
 // rows.
 func BenchmarkLife(b *testing.B) {
-	var rows recent.Rows
+	var rows rowcache.Rows
 	var a Applier
 	index := uint64(0)
 	entries := life(1, 1)

@@ -5,17 +5,17 @@ import (
 	"slices"
 	"strings"
 
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )
 
-// NoteClass is a class of shared entries with its own budget. The numbers are stored and must not change.
-type NoteClass uint8
+// EntryClass is a class of shared entries with its own budget. The numbers are stored and must not change.
+type EntryClass uint8
 
 // The classes of shared entries.
 const (
-	ClassOther NoteClass = iota
+	ClassOther EntryClass = iota
 	ClassOperator
 	ClassAudit
 	ClassThrottling
@@ -26,8 +26,8 @@ const (
 	ClassWebhooks
 )
 
-// NoteBudget is what a class of shared entries may use of one shard, in bytes.
-type NoteBudget struct {
+// EntryBudget is what a class of shared entries may use of one shard, in bytes.
+type EntryBudget struct {
 	// Name is the class's name for operators.
 	Name  string
 	Total uint64
@@ -36,10 +36,10 @@ type NoteBudget struct {
 	Application, Guaranteed uint64
 }
 
-// noteBudgets and notePrefixes apply from format version 11. Changing either of them needs a new format
+// entryBudgets and entryClassByPrefix apply from format version 11. Changing either of them needs a new format
 // version, or replicas would diverge.
 var (
-	noteBudgets = [...]NoteBudget{
+	entryBudgets = [...]EntryBudget{
 		ClassOther:        {Name: "other", Total: 2 << 20},
 		ClassOperator:     {Name: "suspensions", Total: 8 << 20},
 		ClassAudit:        {Name: "audit", Total: 8 << 20},
@@ -50,41 +50,41 @@ var (
 		ClassSuppressions: {Name: "suppressions", Total: 24 << 20, Application: 6 << 20, Guaranteed: 512 << 10},
 		ClassWebhooks:     {Name: "webhooks", Total: 4 << 20, Application: 512 << 10, Guaranteed: 128 << 10},
 	}
-	// notePrefixes maps the first segment of a key to its class. In a class with a limit for each application,
+	// entryClassByPrefix maps the first segment of a key to its class. In a class with a limit for each application,
 	// the second segment is the application's name.
-	notePrefixes = map[string]NoteClass{
+	entryClassByPrefix = map[string]EntryClass{
 		"suspend": ClassOperator, "reroute": ClassOperator, "audit": ClassAudit, "learnt": ClassThrottling,
 		"warm-up": ClassWarmUp, "mta-sts": ClassTLSPolicies, "tls-rpt": ClassTLSReports, "tls-rpt-by": ClassTLSReports,
 		"suppressed": ClassSuppressions, "webhook": ClassWebhooks, "posted": ClassWebhooks,
 	}
 )
 
-// noteOverhead is added to the size of each entry, so that a budget also limits their number.
-const noteOverhead = 64
+// entryOverheadBytes is added to the size of each entry, so that a budget also limits their number.
+const entryOverheadBytes = 64
 
-// NoteClasses returns all classes.
-func NoteClasses() []NoteClass {
-	all := make([]NoteClass, len(noteBudgets))
+// EntryClasses returns all classes.
+func EntryClasses() []EntryClass {
+	all := make([]EntryClass, len(entryBudgets))
 	for i := range all {
-		all[i] = NoteClass(i)
+		all[i] = EntryClass(i)
 	}
 	return all
 }
 
 // Budget returns the class's budget.
-func (c NoteClass) Budget() NoteBudget { return noteBudgets[c] }
+func (c EntryClass) Budget() EntryBudget { return entryBudgets[c] }
 
-// NoteAccount is what shared entries are charged to: one application within a class or, if Application is "",
+// EntryAccount is what shared entries are charged to: one application within a class or, if Application is "",
 // the whole class.
-type NoteAccount struct {
-	Class       NoteClass
+type EntryAccount struct {
+	Class       EntryClass
 	Application string
 }
 
 // AccountOf returns the account of the shared entry with the key.
-func AccountOf(key string) NoteAccount {
+func AccountOf(key string) EntryAccount {
 	prefix, rest, _ := strings.Cut(key, "/")
-	a := NoteAccount{Class: notePrefixes[prefix]}
+	a := EntryAccount{Class: entryClassByPrefix[prefix]}
 	if a.Class.Budget().Application > 0 {
 		a.Application, _, _ = strings.Cut(rest, "/")
 	}
@@ -92,7 +92,7 @@ func AccountOf(key string) NoteAccount {
 }
 
 // Limit returns the most that the account may use of one shard, in bytes.
-func (a NoteAccount) Limit() uint64 {
+func (a EntryAccount) Limit() uint64 {
 	if a.Application != "" {
 		return a.Class.Budget().Application
 	}
@@ -100,27 +100,27 @@ func (a NoteAccount) Limit() uint64 {
 }
 
 // Cost returns the bytes that the entry is charged.
-func (n *Note) Cost() uint64 { return n.size() + noteOverhead }
+func (n *Entry) Cost() uint64 { return n.size() + entryOverheadBytes }
 
-// NoteUsage holds the bytes that accounts use of one shard. The entry of a class includes its applications.
-type NoteUsage map[NoteAccount]uint64
+// EntryUsage holds the bytes that accounts use of one shard. The entry of a class includes its applications.
+type EntryUsage map[EntryAccount]uint64
 
 // Charge records that the cost of one of an account's entries has changed. A missing entry costs 0.
-func (u NoteUsage) Charge(a NoteAccount, before, after uint64) {
+func (u EntryUsage) Charge(a EntryAccount, before, after uint64) {
 	u[a] += after - before
 	if a.Application != "" {
-		u[NoteAccount{Class: a.Class}] += after - before
+		u[EntryAccount{Class: a.Class}] += after - before
 	}
 }
 
 // Exceeded returns the account whose budget forbids changing the cost of one of a's entries, if there is one. A
 // change that does not grow is always allowed, so an account that was over its budget before format version 11
 // keeps its entries, and can renew and delete them.
-func (u NoteUsage) Exceeded(a NoteAccount, before, after uint64) (NoteAccount, bool) {
+func (u EntryUsage) Exceeded(a EntryAccount, before, after uint64) (EntryAccount, bool) {
 	if after <= before {
-		return NoteAccount{}, false
+		return EntryAccount{}, false
 	}
-	class := NoteAccount{Class: a.Class}
+	class := EntryAccount{Class: a.Class}
 	own := u[a] + after - before
 	switch {
 	case own > a.Limit():
@@ -128,7 +128,7 @@ func (u NoteUsage) Exceeded(a NoteAccount, before, after uint64) (NoteAccount, b
 	case a.Application != "" && own > a.Class.Budget().Guaranteed && u[class]+after-before > class.Limit():
 		return class, true
 	}
-	return NoteAccount{}, false
+	return EntryAccount{}, false
 }
 
 // usageRow is the stored usage of an account. It exists while the usage is above 0.
@@ -138,23 +138,23 @@ type usageRow struct{ bytes uint64 }
 func describeUsageRow(f *codec.Fields, u *usageRow) { f.Uint64(1, &u.bytes) }
 
 // usageKey returns the storage key of an account's usage.
-func usageKey(a NoteAccount) string {
-	return string(keys.UsageKey(byte(a.Class), applicationNumber(a.Application)))
+func usageKey(a EntryAccount) string {
+	return string(keys.UsageKey(byte(a.Class), applicationHash(a.Application)))
 }
 
-// chargeNote updates the stored usage for an entry whose cost is about to change. It reports false, and changes
+// chargeEntry updates the stored usage for an entry whose cost is about to change. It reports false, and changes
 // nothing, if the change exceeds a budget. The first charge of a shard counts its existing entries.
-func chargeNote(r Reader, w Writer, sum *noteSum, key string, before, after uint64, mode event.Budget) bool {
+func chargeEntry(r Reader, w Writer, sum *entryTotals, key string, before, after uint64, mode event.Budget) bool {
 	account := AccountOf(key)
-	usage := NoteUsage{}
+	usage := EntryUsage{}
 	if sum.budgeted {
-		for _, a := range []NoteAccount{account, {Class: account.Class}} {
+		for _, a := range []EntryAccount{account, {Class: account.Class}} {
 			if row, ok := readRow(r, []byte(usageKey(a)), describeUsageRow); ok {
 				usage[a] = row.bytes
 			}
 		}
 	} else {
-		EachNote(r, "", func(n Note) bool {
+		EachEntry(r, "", func(n Entry) bool {
 			usage.Charge(AccountOf(n.Key), 0, n.Cost())
 			return true
 		})

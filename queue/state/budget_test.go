@@ -10,37 +10,36 @@ import (
 
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/memory"
 )
 
 // noteStore applies events about shared entries.
-type noteStore struct{ memory.Rows }
+type noteStore struct{ MemoryRows }
 
 func (s *noteStore) apply(e event.Event) Result {
-	r, _ := applyNoteEvent(&s.Rows, &s.Rows, e, time.UnixMilli(1_700_000_000_000).UTC())
+	r, _ := applyEntryEvent(&s.MemoryRows, &s.MemoryRows, e, time.UnixMilli(1_700_000_000_000).UTC())
 	return r
 }
 
 // fill adds entries with the key prefix until not even the smallest one fits.
 func (s *noteStore) fill(prefix string, mode event.Budget) {
 	n := 0
-	for size := event.MaxNoteValue; size > 0; size /= 2 {
-		for s.apply(&event.Noted{Key: fmt.Sprintf("%s%05d", prefix, n), Value: strings.Repeat("x", size), Budget: mode}) == Applied {
+	for size := event.MaxEntryValueBytes; size > 0; size /= 2 {
+		for s.apply(&event.EntrySet{Key: fmt.Sprintf("%s%05d", prefix, n), Value: strings.Repeat("x", size), Budget: mode}) == Applied {
 			n++
 		}
 	}
 }
 
 // usage returns what the entries cost, and fails the test if the stored usage differs.
-func (s *noteStore) usage(t *testing.T) NoteUsage {
+func (s *noteStore) usage(t *testing.T) EntryUsage {
 	t.Helper()
-	usage, want, got := NoteUsage{}, map[string]uint64{}, map[string]uint64{}
-	EachNote(&s.Rows, "", func(n Note) bool {
+	usage, want, got := EntryUsage{}, map[string]uint64{}, map[string]uint64{}
+	EachEntry(&s.MemoryRows, "", func(n Entry) bool {
 		usage.Charge(AccountOf(n.Key), 0, n.Cost())
 		return true
 	})
 	for a, bytes := range usage {
-		if totalOfNotes(&s.Rows).budgeted {
+		if readEntryTotals(&s.MemoryRows).budgeted {
 			want[usageKey(a)] = bytes
 		}
 	}
@@ -72,13 +71,13 @@ func TestFullBudgetsBlockNobodyElse(t *testing.T) {
 			t.Errorf("%s could use %d bytes, want %d to %d", prefix, used, least, a.Limit())
 		}
 	}
-	for _, class := range []NoteClass{ClassSuppressions, ClassWebhooks} {
-		if b, used := class.Budget(), s.usage(t)[NoteAccount{Class: class}]; used > b.Total+6*b.Guaranteed {
+	for _, class := range []EntryClass{ClassSuppressions, ClassWebhooks} {
+		if b, used := class.Budget(), s.usage(t)[EntryAccount{Class: class}]; used > b.Total+6*b.Guaranteed {
 			t.Errorf("%s use %d bytes, want at most the total and the guarantees of the late applications", b.Name, used)
 		}
 	}
 	for mode, want := range []Result{event.BudgetShared: Full, event.BudgetOwn: Full, event.BudgetExempt: Applied} {
-		if got := s.apply(&event.Noted{Key: "suppressed/app0/another", Value: "value", Budget: event.Budget(mode)}); got != want {
+		if got := s.apply(&event.EntrySet{Key: "suppressed/app0/another", Value: "value", Budget: event.Budget(mode)}); got != want {
 			t.Errorf("adding to a full budget in mode %d = %s, want %s", mode, got, want)
 		}
 	}
@@ -90,10 +89,10 @@ func TestStoreIsOverBudgetAtUpgrade(t *testing.T) {
 	s.fill("suppressed/news/", event.BudgetShared)
 	news := AccountOf("suppressed/news/")
 	before := s.usage(t)[news]
-	if before <= news.Limit() || s.apply(&event.Noted{Key: "suspend/login/news", Why: "it sends in a loop"}) != Full {
+	if before <= news.Limit() || s.apply(&event.EntrySet{Key: "suspend/login/news", Why: "it sends in a loop"}) != Full {
 		t.Fatalf("the application uses %d bytes, want more than its budget and no room for operators", before)
 	}
-	large := strings.Repeat("y", event.MaxNoteValue)
+	large := strings.Repeat("y", event.MaxEntryValueBytes)
 	for _, step := range []struct {
 		key, value string
 		want       Result
@@ -102,7 +101,7 @@ func TestStoreIsOverBudgetAtUpgrade(t *testing.T) {
 		{"suppressed/shop/a", large, Applied}, {"suppressed/news/new", "", Full}, {"suppressed/news/00000", large, Applied},
 		{"suppressed/news/00001", large[1:], Applied}, {"suppressed/news/00001", large, Full},
 	} {
-		if got := s.apply(&event.Noted{Key: step.key, Value: step.value, Budget: event.BudgetOwn}); got != step.want {
+		if got := s.apply(&event.EntrySet{Key: step.key, Value: step.value, Budget: event.BudgetOwn}); got != step.want {
 			t.Errorf("writing %d bytes to %s = %s, want %s", len(step.value), step.key, got, step.want)
 		}
 	}
@@ -110,9 +109,9 @@ func TestStoreIsOverBudgetAtUpgrade(t *testing.T) {
 		t.Errorf("the application has %d bytes, want %d", after, before-1)
 	}
 	for n := 0; s.usage(t)[news] > news.Limit()-100; n++ {
-		s.apply(&event.Unnoted{Key: fmt.Sprintf("suppressed/news/%05d", n)})
+		s.apply(&event.EntryDeleted{Key: fmt.Sprintf("suppressed/news/%05d", n)})
 	}
-	if got := s.apply(&event.Noted{Key: "suppressed/news/new", Budget: event.BudgetOwn}); got != Applied {
+	if got := s.apply(&event.EntrySet{Key: "suppressed/news/new", Budget: event.BudgetOwn}); got != Applied {
 		t.Errorf("adding an entry within the budget again = %s, want Applied", got)
 	}
 }
@@ -124,9 +123,9 @@ func TestStoredUsageMatchesEntries(t *testing.T) {
 	var s noteStore
 	for range 5000 {
 		if key := all[random.IntN(len(all))]; random.IntN(5) < 3 {
-			s.apply(&event.Unnoted{Key: key})
+			s.apply(&event.EntryDeleted{Key: key})
 		} else {
-			s.apply(&event.Noted{Key: key, Value: strings.Repeat("x", random.IntN(100)), Budget: event.Budget(random.IntN(3))})
+			s.apply(&event.EntrySet{Key: key, Value: strings.Repeat("x", random.IntN(100)), Budget: event.Budget(random.IntN(3))})
 		}
 		s.usage(t)
 	}

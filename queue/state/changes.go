@@ -3,10 +3,9 @@ package state
 import (
 	"time"
 
-	"quorumta/internal/system/totals"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/totals"
 )
 
 // Change is a change to the counts of mail. The daily totals and the statistics are both sums of Changes, so they
@@ -50,20 +49,20 @@ func (d *draft) count(c Change) {
 }
 
 // addRecipient adds a recipient to the message and counts it.
-func (d *draft) addRecipient(r roster.Recipient) {
+func (d *draft) addRecipient(r Recipient) {
 	d.count(Change{Recipient: d.st.roster.Count(), Copy: r.Copy, Accepted: 1})
 	d.st.roster.Add(r)
 }
 
 // complete gives the queued recipient n its final phase and counts it.
-func (d *draft) complete(n uint32, r *roster.Recipient, phase roster.Phase) {
+func (d *draft) complete(n uint32, r *Recipient, phase Phase) {
 	c := Change{Recipient: n, Copy: r.Copy, Host: r.Host}
 	switch phase {
-	case roster.Delivered:
+	case Delivered:
 		c.Delivered = 1
-	case roster.Removed:
+	case Removed:
 		c.Removed = 1
-	case roster.Expanded: // its replacements are counted instead
+	case Expanded: // its replacements are counted instead
 		c.Accepted = -1
 	default:
 		c.Failed = 1
@@ -73,11 +72,11 @@ func (d *draft) complete(n uint32, r *roster.Recipient, phase roster.Phase) {
 }
 
 // uncount retracts the removal or the bounce of recipient n. It ignores other phases.
-func (d *draft) uncount(n uint32, r *roster.Recipient) {
+func (d *draft) uncount(n uint32, r *Recipient) {
 	switch r.Phase {
-	case roster.Removed:
+	case Removed:
 		d.count(Change{Recipient: n, Copy: r.Copy, Removed: -1})
-	case roster.Bounced:
+	case Bounced:
 		d.count(Change{Recipient: n, Copy: r.Copy, Host: r.Host, Failed: -1})
 	}
 }
@@ -86,8 +85,8 @@ func (d *draft) uncount(n uint32, r *roster.Recipient) {
 // temporary failure. The message itself still counts if any recipient had completed before.
 func (d *draft) uncountWithdrawn() {
 	others := 0
-	d.st.roster.All(func(_ uint32, r *roster.Recipient) {
-		if r.Phase != roster.Expanded {
+	d.st.roster.All(func(_ uint32, r *Recipient) {
+		if r.Phase != Expanded {
 			others++
 		}
 	})

@@ -4,10 +4,9 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // A client that misses our reply submits its message again. The shard recognizes the duplicate by its key and
@@ -15,13 +14,13 @@ import (
 const (
 	// DeduplicationTTL is how long a deduplication key is retained.
 	DeduplicationTTL = 2 * time.Hour
-	// maxKeys limits each of the two generations of keys. Under a higher load the older generation is dropped
+	// maxDedupKeys limits each of the two generations of keys. Under a higher load the older generation is dropped
 	// early.
-	maxKeys = 1 << 20
-	// Idempotency keys are retained as long as the application specifies, up to maxIdempotencyKeyTime. Their limit,
+	maxDedupKeys = 1 << 20
+	// Idempotency keys are retained as long as the application specifies, up to maxIdempotencyKeyRetention. Their limit,
 	// maxIdempotencyKeys, is higher because they take less space than the history of their messages.
-	maxIdempotencyKeyTime = 400 * 24 * time.Hour
-	maxIdempotencyKeys    = 1 << 26
+	maxIdempotencyKeyRetention = 400 * 24 * time.Hour
+	maxIdempotencyKeys         = 1 << 26
 	// firstIdempotencyTable is the lower of the two generation numbers for idempotency keys.
 	firstIdempotencyTable = 2
 )
@@ -35,11 +34,11 @@ type dedupTable struct {
 }
 
 // dedupTable returns the table that holds the message's deduplication key.
-func (s *shard) dedupTable(a *event.Accepted) dedupTable {
+func (s *shardRow) dedupTable(a *event.Accepted) dedupTable {
 	if a.Application.Name == "" {
-		return dedupTable{&s.fingerprints, 0, DeduplicationTTL, maxKeys}
+		return dedupTable{&s.fingerprints, 0, DeduplicationTTL, maxDedupKeys}
 	}
-	return dedupTable{&s.idempotencyKeys, firstIdempotencyTable, min(max(a.Application.Known, DeduplicationTTL), maxIdempotencyKeyTime), maxIdempotencyKeys}
+	return dedupTable{&s.idempotencyKeys, firstIdempotencyTable, min(max(a.Application.Known, DeduplicationTTL), maxIdempotencyKeyRetention), maxIdempotencyKeys}
 }
 
 // generations is the state of a dedupTable, stored in the shard's row. Keys expire in bulk: the older
@@ -73,8 +72,8 @@ func describeDedupRow(f *codec.Fields, s *dedupRow) {
 }
 
 // find returns the newest row for a key, and its generation.
-func (t dedupTable) find(r Reader, b *keys.Buffer, key event.Key) (s dedupRow, in byte, ok bool) {
-	if key == (event.Key{}) || t.since.IsZero() {
+func (t dedupTable) find(r Reader, b *keys.Buffer, key event.DedupKey) (s dedupRow, in byte, ok bool) {
+	if key == (event.DedupKey{}) || t.since.IsZero() {
 		return s, 0, false
 	}
 	for _, in := range [2]byte{t.first + t.current, t.first + 1 - t.current} {
@@ -87,7 +86,7 @@ func (t dedupTable) find(r Reader, b *keys.Buffer, key event.Key) (s dedupRow, i
 }
 
 // findDedupKey returns the newest row for the message's deduplication key, and its generation.
-func (ap *applier) findDedupKey(a *event.Accepted) (s dedupRow, in byte, ok bool) {
+func (ap *entryApplier) findDedupKey(a *event.Accepted) (s dedupRow, in byte, ok bool) {
 	if a.Application.Name == "" {
 		return ap.shard.dedupTable(a).find(ap.r, &ap.key, a.Key)
 	}
@@ -96,7 +95,7 @@ func (ap *applier) findDedupKey(a *event.Accepted) (s dedupRow, in byte, ok bool
 
 // checkResubmission reports whether the shard already has a message with the same key. If so, it marks that
 // message as acknowledged, because the client will receive its ID.
-func (ap *applier) checkResubmission(a *event.Accepted, at time.Time) bool {
+func (ap *entryApplier) checkResubmission(a *event.Accepted, at time.Time) bool {
 	s, in, ok := ap.findDedupKey(a)
 	if !ok || at.Sub(s.at) >= ap.shard.dedupTable(a).retention {
 		return false
@@ -109,7 +108,7 @@ func (ap *applier) checkResubmission(a *event.Accepted, at time.Time) bool {
 }
 
 // rotate starts a new generation of a table if necessary, and reports whether it has dropped the older one.
-func (ap *applier) rotate(g dedupTable, at time.Time) bool {
+func (ap *entryApplier) rotate(g dedupTable, at time.Time) bool {
 	if g.since.IsZero() {
 		g.since = at
 	}
@@ -122,7 +121,7 @@ func (ap *applier) rotate(g dedupTable, at time.Time) bool {
 }
 
 // storeDedupKey stores the key of a new message.
-func (ap *applier) storeDedupKey(d *draft) {
+func (ap *entryApplier) storeDedupKey(d *draft) {
 	g := ap.shard.dedupTable(d.accepted)
 	ap.rotate(g, d.at) // even if the key goes elsewhere, so that this table's keys expire
 	if a := &d.accepted.Application; a.Budgeted && a.Name != "" {
@@ -148,19 +147,19 @@ func (d *draft) withdraw() Result {
 	switch own := ok && s.id == d.id; {
 	case own && !s.acknowledged:
 		d.staleDedupKey = keys.DeduplicationKey(in, a.Key)
-	case a.Key != event.Key{}:
+	case a.Key != event.DedupKey{}:
 		return Stale
 	}
 	if d.st.attempts == 0 { // otherwise it may have been delivered, and the archive needs the report
 		d.withdrawn = a.JournalReport
 	}
-	result := d.closeAll(roster.Removed)
+	result := d.closeAll(Removed)
 	d.uncountWithdrawn()
 	return result
 }
 
 // FindByDeduplicationKey returns the message that was submitted with a deduplication key, or "".
-func FindByDeduplicationKey(r Reader, key event.Key) mail.MessageID {
+func FindByDeduplicationKey(r Reader, key event.DedupKey) mail.MessageID {
 	s := readShard(r)
 	first, _, ok := dedupTable{generations: &s.fingerprints}.find(r, new(keys.Buffer), key)
 	if !ok {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )
 
@@ -22,17 +22,17 @@ func TestKeysAreBounded(t *testing.T) {
 	}
 	fill := func() {
 		row := readShard(s)
-		row.fingerprints.keys = maxKeys
+		row.fingerprints.keys = maxDedupKeys
 		s.Set(keys.ShardKey(), codec.Append(nil, &row, describeShard))
 	}
 	for generation := range 4 {
 		key := fmt.Sprint("key ", generation)
-		if first, second := accept(key), accept(key); first != Applied || second != Repeated {
+		if first, second := accept(key), accept(key); first != Applied || second != Resubmitted {
 			t.Errorf("accepting %s twice = %s, %s, want Applied, Repeated", key, first, second)
 		}
 		fill()
 	}
-	if r := accept("key 3"); r != Repeated {
+	if r := accept("key 3"); r != Resubmitted {
 		t.Errorf("accept() with the newest key = %s, want Repeated", r)
 	}
 	if r := accept("key 1"); r != Applied {

@@ -5,23 +5,22 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // draft holds a group's uncommitted changes to a message. Nothing is written until the whole group has been
 // validated.
 type draft struct {
-	f  *applier
+	f  *entryApplier
 	id mail.MessageID
 	at time.Time
 	// st is the status with the changes so far.
-	st status
+	st messageStatus
 	// accepted is set if this group creates the message, and upload if its content arrived in parts.
 	accepted *event.Accepted
-	upload   *upload
+	upload   *uploadRow
 	// due, exemptEra and counts are the stored values, before the changes.
 	due       time.Time
 	exemptEra uint32
@@ -42,14 +41,14 @@ type draft struct {
 }
 
 // loadDraft returns a draft of a queued message, or false if the message is not queued.
-func (ap *applier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool) {
+func (ap *entryApplier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool) {
 	key := ap.key.ID(keys.Status, id)
 	row, ok := ap.r.Get(key)
 	if !ok {
 		return nil, false
 	}
 	d := ap.newDraft(id, at)
-	mustRead(key, codec.Get(&ap.in, row, &d.st, describeStatus))
+	panicIfCorrupt(key, codec.Get(&ap.in, row, &d.st, describeStatus))
 	sum := d.st.roster.Summarize()
 	d.due = d.st.due(sum)
 	d.exemptEra = d.st.exemptEra
@@ -58,7 +57,7 @@ func (ap *applier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool) {
 }
 
 // newDraft returns an empty draft for a message, which is valid until the end of the group.
-func (ap *applier) newDraft(id mail.MessageID, at time.Time) *draft {
+func (ap *entryApplier) newDraft(id mail.MessageID, at time.Time) *draft {
 	d := &ap.firstDraft
 	if d.f != nil { // the group changes several messages
 		d = new(draft)
@@ -66,7 +65,7 @@ func (ap *applier) newDraft(id mail.MessageID, at time.Time) *draft {
 	d.f = ap
 	d.id = id
 	d.at = at
-	d.st.roster.Bind(id, roster.Source{Rows: ap.r, In: &ap.in})
+	d.st.roster.Bind(id, rowSource{Rows: ap.r, In: &ap.in})
 	return d
 }
 
@@ -79,11 +78,11 @@ func (d *draft) reset() {
 }
 
 // accept validates an Accepted event and returns the draft of the new message.
-func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
+func (ap *entryApplier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	inline := a.Parts == 0
 	switch {
-	case a.ID == "", len(a.Envelope.Recipients) == 0, a.Size < 0, a.Parts > maxParts, !validPolicyActions(a),
-		inline && !validChunk(a.Content, a.Size, a.Encryption.Key),
+	case a.ID == "", len(a.Envelope.Recipients) == 0, a.Size < 0, a.Parts > maxParts, !hasValidPolicyActions(a),
+		inline && !isValidChunk(a.Content, a.Size, a.Encryption.Key),
 		!inline && len(a.Content) != 0:
 		return nil, Malformed
 	}
@@ -91,14 +90,14 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 		return nil, existing.resultForAccepted(a)
 	}
 	if ap.checkResubmission(a, at) {
-		return nil, Repeated
+		return nil, Resubmitted
 	}
 	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, a.ID), describeUpload)
 	switch {
 	case ok && (inline || u.submitter != a.Submitter):
 		return nil, Conflict
 	case !inline && (!ok || !u.complete(a.Parts, a.Size) || u.key != a.Encryption.Key):
-		return nil, Missing
+		return nil, MissingParts
 	}
 	d := ap.newDraft(a.ID, at)
 	d.accepted = a
@@ -114,7 +113,7 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	d.count(Change{Messages: 1})
 	d.st.roster.Reserve(len(a.Envelope.Recipients))
 	for i := range a.Envelope.Recipients {
-		d.addRecipient(roster.Recipient{Recipient: mail.Recipient{Copy: a.Envelope.Recipients[i].Copy}, Due: timeOrDefault(a.Due, at)})
+		d.addRecipient(Recipient{Recipient: mail.Recipient{Copy: a.Envelope.Recipients[i].Copy}, Due: timeOrDefault(a.Due, at)})
 	}
 	d.applyPolicyHolds(a.Treatments)
 	ap.bare = *a
@@ -126,7 +125,7 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 // resultForAccepted returns the result of an Accepted whose ID is already in use: Duplicate if the submitter
 // and digest match, Abandoned if the submitter abandoned it, and otherwise Conflict. An encrypted message has no
 // readable digest, and encryption may have been turned on between two proposals, so then the submitter decides.
-func (i identity) resultForAccepted(a *event.Accepted) Result {
+func (i submissionIdentity) resultForAccepted(a *event.Accepted) Result {
 	switch {
 	case i.abandoned && i.submitter == a.Submitter:
 		return Abandoned
@@ -148,14 +147,14 @@ func timeOrDefault(t, at time.Time) time.Time {
 func (d *draft) isNew() bool { return d.accepted != nil }
 
 // encodeRecord returns the encoded history record of an event.
-func (ap *applier) encodeRecord(at time.Time, e event.Event) []byte {
+func (ap *entryApplier) encodeRecord(at time.Time, e event.Event) []byte {
 	ap.entry = Record{At: at, Term: ap.term, Event: e}
 	return codec.Put(&ap.out, &ap.entry, describeRecord)
 }
 
 // commit writes a draft's changes, each row once regardless of the number of events. It closes the message if
 // all recipients have completed.
-func (ap *applier) commit(d *draft) {
+func (ap *entryApplier) commit(d *draft) {
 	if d.isNew() {
 		ap.storeNewMessage(d)
 	}
@@ -187,8 +186,8 @@ func (ap *applier) commit(d *draft) {
 }
 
 // storeNewMessage stores a new message's deduplication key and its content, or takes over its upload.
-func (ap *applier) storeNewMessage(d *draft) {
-	if d.accepted.Key != (event.Key{}) {
+func (ap *entryApplier) storeNewMessage(d *draft) {
+	if d.accepted.Key != (event.DedupKey{}) {
 		ap.storeDedupKey(d)
 	}
 	ap.shard.countKey(d.st.key, keyUseChange{queued: 1})
@@ -202,7 +201,7 @@ func (ap *applier) storeNewMessage(d *draft) {
 }
 
 // releaseClaims removes recipients that are no longer in flight from the claims index.
-func (ap *applier) releaseClaims(d *draft, sum roster.Summary) {
+func (ap *entryApplier) releaseClaims(d *draft, sum recipientSummary) {
 	ap.inFlight = ap.inFlight[:0]
 	d.st.roster.EachEndedAttempt(func(number uint32) {
 		if !slices.Contains(ap.inFlight, number) {
@@ -217,14 +216,14 @@ func (ap *applier) releaseClaims(d *draft, sum roster.Summary) {
 			if !ok {
 				panic("internal error: a delivery attempt of message " + string(d.id) + " is missing from the queue's database")
 			}
-			mustRead(key, codec.Get(&ap.in, row, &ap.claim, describeClaim))
+			panicIfCorrupt(key, codec.Get(&ap.in, row, &ap.claim, describeClaim))
 		}
 		ap.putClaim(d, number, ap.w.Set)
 	}
 }
 
 // insertClaims adds the draft's new claims to the claims index.
-func (ap *applier) insertClaims(d *draft) {
+func (ap *entryApplier) insertClaims(d *draft) {
 	for _, e := range d.claims {
 		ap.claim = Claim{Recipients: slices.Clone(e.Recipients), By: e.By, Term: ap.term, At: d.at}
 		ap.putClaim(d, e.Number, ap.w.Insert)
@@ -233,7 +232,7 @@ func (ap *applier) insertClaims(d *draft) {
 
 // putClaim writes ap.claim with put, omitting recipients that have left the attempt. It deletes the row if none
 // remain.
-func (ap *applier) putClaim(d *draft, number uint32, put func(key, value []byte)) {
+func (ap *entryApplier) putClaim(d *draft, number uint32, put func(key, value []byte)) {
 	ap.claim.Recipients = slices.DeleteFunc(ap.claim.Recipients, func(n uint32) bool {
 		return d.st.roster.HasLeftAttempt(n, number)
 	})
@@ -246,7 +245,7 @@ func (ap *applier) putClaim(d *draft, number uint32, put func(key, value []byte)
 }
 
 // reschedule moves the message's row in the due index. A zero due time removes it.
-func (ap *applier) reschedule(d *draft, due time.Time) {
+func (ap *entryApplier) reschedule(d *draft, due time.Time) {
 	if due.Equal(d.due) && d.st.exemptEra == d.exemptEra {
 		return
 	}
@@ -260,7 +259,7 @@ func (ap *applier) reschedule(d *draft, due time.Time) {
 
 // closeMessage moves a completed message's history to the closed history, and deletes its other rows except
 // for retained content.
-func (ap *applier) closeMessage(d *draft) {
+func (ap *entryApplier) closeMessage(d *draft) {
 	rows := slices.Grow(ap.closed.rows[:0], int(d.st.records)+len(d.records))
 	for n := range d.st.records {
 		rows = append(rows, ap.recordRow(d.id, n))
@@ -291,24 +290,24 @@ func (ap *applier) closeMessage(d *draft) {
 	ap.w.Delete(ap.key.ID(keys.Status, d.id))
 }
 
-// storeClosedHistory writes ap.closed as the message's closed history, under closedDay.
-func (ap *applier) storeClosedHistory(id mail.MessageID, at time.Time) {
-	day := closedDay(id, at)
-	ap.w.Set(ap.key.Closed(day, id), codec.Put(&ap.out, &ap.closed, describeRecords))
+// storeClosedHistory writes ap.closed as the message's closed history, under completionDay.
+func (ap *entryApplier) storeClosedHistory(id mail.MessageID, at time.Time) {
+	day := completionDay(id, at)
+	ap.w.Set(ap.key.Closed(day, id), codec.Put(&ap.out, &ap.closed, describeHistoryRow))
 	clear(ap.closed.rows) // do not retain rows that may be large
 	if i, ok := slices.BinarySearch(ap.shard.days, day); !ok {
 		ap.shard.days = slices.Insert(ap.shard.days, i, day)
 	}
 }
 
-// closedDay returns the day under which a closed history is stored: the day of completion or, if clocks
+// completionDay returns the day under which a closed history is stored: the day of completion or, if clocks
 // disagreed, the later day in the ID.
-func closedDay(id mail.MessageID, at time.Time) uint32 {
+func completionDay(id mail.MessageID, at time.Time) uint32 {
 	return max(keys.DayOf(at), keys.DayOf(id.Time()))
 }
 
 // due returns the message's time in the due index, or zero if it has no row there.
-func (s *status) due(sum roster.Summary) time.Time {
+func (s *messageStatus) due(sum recipientSummary) time.Time {
 	if s.held {
 		return time.Time{}
 	}
@@ -316,7 +315,7 @@ func (s *status) due(sum roster.Summary) time.Time {
 }
 
 // counts returns the message's contribution to the shard's counters in the era.
-func (s *status) counts(sum roster.Summary, era uint32) Counts {
+func (s *messageStatus) counts(sum recipientSummary, era uint32) Counts {
 	c := Counts{Messages: 1, Held: boolToCount(s.held || sum.Held > 0), InFlight: boolToCount(sum.Flying > 0), Content: uint64(s.size)}
 	if era > 0 && s.exemptEra == era {
 		c.Free = 1

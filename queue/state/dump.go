@@ -10,32 +10,31 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // Dump returns the state as text, for debugging and tests. The format may change.
 func Dump(r Reader) string {
 	var b bytes.Buffer
-	c := Count(r)
-	fmt.Fprintf(&b, "time %s\n", formatTime(LastTime(r)))
+	c := ReadCounts(r)
+	fmt.Fprintf(&b, "time %s\n", formatTime(LastTimestamp(r)))
 	fmt.Fprintf(&b, "messages %d, held %d, in flight %d, content %d, uploads %d\n",
 		c.Messages, c.Held, c.InFlight, c.Content, c.Uploads)
 	for _, u := range KeysInUse(r) {
 		fmt.Fprintf(&b, "encryption key %s: queued %d, retained %d, uploads %d\n", u.Key, u.Queued, u.Retained, u.Uploads)
 	}
-	if suspension, ok := Suspended(r); ok {
+	if suspension, ok := ReadSuspension(r); ok {
 		fmt.Fprintf(&b, "suspended at %s by %q, backup of %s, free %d, held %d\n",
 			formatTime(suspension.At), suspension.By, formatTime(suspension.Backup), c.Free, c.FreeHeld)
 	}
-	for _, row := range Due(r, DueRow{}, time.UnixMilli(1<<48-1), 1<<31-1) {
+	for _, row := range DueRows(r, DueRow{}, time.UnixMilli(1<<48-1), 1<<31-1) {
 		fmt.Fprintf(&b, "due %s %s\n", formatTime(row.Due), row.ID)
 	}
-	Claims(r, func(c Claim) bool {
+	EachClaim(r, func(c Claim) bool {
 		fmt.Fprintf(&b, "claim %s #%d %v by %s/%d term %d at %s\n",
 			c.ID, c.Number, c.Recipients, c.By.Node, c.By.Boot, c.Term, formatTime(c.At))
 		return true
 	})
-	Uploads(r, func(u Upload) bool {
+	EachUpload(r, func(u Upload) bool {
 		fmt.Fprintf(&b, "upload %s by %s/%d/%d renewed %s\n",
 			u.ID, u.Submitter.Node, u.Submitter.Boot, u.Submitter.Seq, formatTime(u.Renewed))
 		return true
@@ -44,7 +43,7 @@ func Dump(r Reader) string {
 		fmt.Fprintf(&b, "content %s part %d: %d bytes\n", k[1:1+keys.IDLength], binary.BigEndian.Uint32(k[1+keys.IDLength:]), len(v))
 		return true
 	})
-	EachRetained(r, time.Time{}, func(k RetainedContent) bool {
+	eachRetained(r, time.Time{}, func(k RetainedContent) bool {
 		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, formatTime(k.Ended), k.Parts)
 		return true
 	})
@@ -53,10 +52,10 @@ func Dump(r Reader) string {
 		return true
 	})
 	EachUndelivered(r, "", func(u Undelivered) bool {
-		fmt.Fprintf(&b, "undelivered %s since %s, sole holder %t, bounces %v\n", u.ID, formatTime(u.Since), u.SoleHolder, OwedBounces(r, u.ID))
+		fmt.Fprintf(&b, "undelivered %s since %s, sole holder %t, bounces %v\n", u.ID, formatTime(u.Since), u.SoleHolder, PendingBounces(r, u.ID))
 		return true
 	})
-	EachNote(r, "", func(n Note) bool {
+	EachEntry(r, "", func(n Entry) bool {
 		fmt.Fprintf(&b, "note %s=%s at %s until %s by %q: %q\n", n.Key, n.Value, formatTime(n.At), formatTime(n.Until), n.By, n.Why)
 		return true
 	})
@@ -73,7 +72,7 @@ func Dump(r Reader) string {
 		dumpMessage(&b, r, id)
 		return true
 	})
-	EachClosedHistory(r, func(id mail.MessageID) bool {
+	EachCompletedID(r, func(id mail.MessageID) bool {
 		fmt.Fprintf(&b, "closed %s\n", id)
 		dumpHistory(&b, r, id)
 		return true
@@ -102,7 +101,7 @@ func dumpMessage(b *bytes.Buffer, r Reader, id mail.MessageID) {
 }
 
 // dumpRecipient prints the status of recipient i on one line.
-func dumpRecipient(b *bytes.Buffer, i int, r *roster.Recipient) {
+func dumpRecipient(b *bytes.Buffer, i int, r *Recipient) {
 	fmt.Fprintf(b, "  %d <%s> %s", i, r.Address, r.Phase)
 	if r.Attempt > 0 {
 		fmt.Fprintf(b, " #%d", r.Attempt)

@@ -8,15 +8,14 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 // A message survives the failure of the leader that is delivering it. Every replica applies the same log and gets the
 // same results, so the next leader finds the unfinished attempt in its own state.
 func Example() {
-	var n1, n2 memory.Rows // two replicas of a shard
-	var index uint64       // of the last log entry
-	term := uint64(1)      // Raft's current term
+	var n1, n2 state.MemoryRows // two replicas of a shard
+	var index uint64            // of the last log entry
+	term := uint64(1)           // Raft's current term
 	now := time.Date(2030, time.January, 1, 12, 0, 0, 0, time.UTC)
 	id := mail.NewMessageID(now, 1, [5]byte{})
 
@@ -26,7 +25,7 @@ func Example() {
 		entry := event.Entry{Term: decidedInTerm, Groups: []event.Group{{ID: id, At: now, Events: []event.Event{e}}}}
 		result := state.Apply(&n1, &n1, index, term, entry)[0]
 		state.Apply(&n2, &n2, index, term, entry)
-		counts := state.Count(&n2)
+		counts := state.ReadCounts(&n2)
 		fmt.Printf("%v: %v; %d queued, %d in flight; replicas equal: %t\n",
 			e.Kind(), result, counts.Messages, counts.InFlight, reflect.DeepEqual(n1.Clone(), n2.Clone()))
 	}
@@ -46,12 +45,12 @@ func Example() {
 	term = 2
 	now = now.Add(time.Second)
 	var open state.Claim
-	state.Claims(&n2, func(c state.Claim) bool {
+	state.EachClaim(&n2, func(c state.Claim) bool {
 		open = c
 		return false
 	})
 	fmt.Printf("n2 sees that attempt %d by %s has no outcome\n", open.Number, open.By.Node)
-	commit(2, &event.Doubted{Number: open.Number, Recipients: open.Recipients, By: open.By, Term: open.Term, Due: now})
+	commit(2, &event.InDoubt{Number: open.Number, Recipients: open.Recipients, By: open.By, Term: open.Term, Due: now})
 
 	// n1 wakes up and claims another attempt, as if it still led. Even if that entry reaches the log, every replica
 	// rejects it, because it was decided in an earlier term. Without a claim, n1 sends no final dot.

@@ -9,7 +9,7 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// The index of failed mail lists the messages that Notice.KeepFailed retains: first those that are still queued for
+// The index of failed mail lists the messages that BounceLink.KeepFailed retains: first those that are still queued for
 // other recipients, and then the completed ones, oldest first. A message in it is not in the index of retained content.
 
 // firstCompletedFailure returns the key at which the completed messages start.
@@ -48,7 +48,7 @@ type acceptedMemo struct {
 }
 
 // acceptedOf returns the Accepted event of a draft's message. It may lack the recipients.
-func (ap *applier) acceptedOf(d *draft) *event.Accepted {
+func (ap *entryApplier) acceptedOf(d *draft) *event.Accepted {
 	if d.isNew() {
 		return d.accepted
 	}
@@ -67,7 +67,7 @@ func (ap *applier) acceptedOf(d *draft) *event.Accepted {
 }
 
 // indexFailure adds a queued message to the index of failed mail, if one of our own clients sent it.
-func (ap *applier) indexFailure(d *draft) {
+func (ap *entryApplier) indexFailure(d *draft) {
 	if !d.st.keepFailed && ap.acceptedOf(d).OwnClient {
 		d.st.keepFailed = true
 		ap.w.Set(ap.key.Timed(keys.Failed, time.Time{}, d.id), d.st.retainedRow())
@@ -75,12 +75,12 @@ func (ap *applier) indexFailure(d *draft) {
 }
 
 // unindexFailure deletes the row that indexFailure has added.
-func (ap *applier) unindexFailure(id mail.MessageID) {
+func (ap *entryApplier) unindexFailure(id mail.MessageID) {
 	ap.w.Delete(ap.key.Timed(keys.Failed, time.Time{}, id))
 }
 
 // retainFailed adds a completed message to the index of failed mail.
-func (ap *applier) retainFailed(d *draft) {
+func (ap *entryApplier) retainFailed(d *draft) {
 	ap.retainContent(keys.Failed, d)
 	if !d.st.bounced || d.st.keep {
 		return
@@ -93,7 +93,7 @@ func (ap *applier) retainFailed(d *draft) {
 
 // releaseFailed removes an undelivered message from the index of failed mail, so that an operator who dismisses it
 // deletes its content. A message with Accepted.Keep stays.
-func (ap *applier) releaseFailed(id mail.MessageID, at time.Time) {
+func (ap *entryApplier) releaseFailed(id mail.MessageID, at time.Time) {
 	u := readUndelivered(ap.r, id)
 	if u == nil || u.SoleHolder {
 		return

@@ -8,13 +8,13 @@ import (
 	"quorumta/queue/event"
 )
 
-// MaxFeedback is the maximum number of bounces and complaints in one message's history. It must never change,
+// maxFeedback is the maximum number of bounces and complaints in one message's history. It must never change,
 // or replicas would diverge.
-const MaxFeedback = 1000
+const maxFeedback = 1000
 
-// Feedback decides which bounces and complaints a message's history accepts (PROTOCOL 54): one of each kind
-// per recipient who may have received the message, and MaxFeedback in total.
-type Feedback struct {
+// FeedbackFilter decides which bounces and complaints a message's history accepts (PROTOCOL 54): one of each kind
+// per recipient who may have received the message, and maxFeedback in total.
+type FeedbackFilter struct {
 	// Reached lists those recipients in ascending order.
 	Reached []uint32
 	seen    map[feedbackKey]bool
@@ -27,12 +27,12 @@ type feedbackKey struct {
 	recipient int64
 }
 
-// unnamed is the recipient number of a complaint that names no recipient.
-const unnamed = -1
+// unnamedRecipient is the recipient number of a complaint that names no recipient.
+const unnamedRecipient = -1
 
-// FeedbackOf returns the Feedback state for a message's history.
-func FeedbackOf(history []Record) *Feedback {
-	b := &Feedback{seen: map[feedbackKey]bool{}}
+// NewFeedbackFilter returns the FeedbackFilter state for a message's history.
+func NewFeedbackFilter(history []Record) *FeedbackFilter {
+	b := &FeedbackFilter{seen: map[feedbackKey]bool{}}
 	events := make([]event.Event, len(history))
 	for i, r := range history {
 		events[i] = r.Event
@@ -43,14 +43,14 @@ func FeedbackOf(history []Record) *Feedback {
 }
 
 // Accept reports whether the history accepts a bounce or complaint event, and if so marks it as seen.
-func (f *Feedback) Accept(e event.Event) bool {
+func (f *FeedbackFilter) Accept(e event.Event) bool {
 	list := feedbackKeys(e)
-	if len(list) == 0 || len(f.Reached) == 0 || f.count+len(list) > MaxFeedback {
+	if len(list) == 0 || len(f.Reached) == 0 || f.count+len(list) > maxFeedback {
 		return false
 	}
 	for i, k := range list {
 		_, reached := slices.BinarySearch(f.Reached, uint32(k.recipient))
-		if f.seen[k] || (!reached && k.recipient != unnamed) || slices.Contains(list[:i], k) {
+		if f.seen[k] || (!reached && k.recipient != unnamedRecipient) || slices.Contains(list[:i], k) {
 			return false
 		}
 	}
@@ -59,7 +59,7 @@ func (f *Feedback) Accept(e event.Event) bool {
 }
 
 // add marks the keys as seen.
-func (f *Feedback) add(list []feedbackKey) {
+func (f *FeedbackFilter) add(list []feedbackKey) {
 	f.count += len(list)
 	for _, k := range list {
 		f.seen[k] = true
@@ -76,14 +76,14 @@ func feedbackKeys(e event.Event) (list []feedbackKey) {
 			list = append(list, feedbackKey{e.Kind(), int64(n)})
 		}
 		if len(list) == 0 {
-			list = append(list, feedbackKey{e.Kind(), unnamed})
+			list = append(list, feedbackKey{e.Kind(), unnamedRecipient})
 		}
 	}
 	return list
 }
 
-// malformedFeedback reports whether an event is too large, or is neither a bounce nor a complaint.
-func malformedFeedback(e event.Event) bool {
+// isMalformedFeedback reports whether an event is too large, or is neither a bounce nor a complaint.
+func isMalformedFeedback(e event.Event) bool {
 	source := func(s event.FeedbackSource) int { return len(s.Reporter) + len(s.IP) }
 	switch e := e.(type) {
 	case *event.BounceReceived:
@@ -96,15 +96,15 @@ func malformedFeedback(e event.Event) bool {
 
 // applyFeedback atomically adds a group of bounces and complaints to the history of a queued or completed
 // message.
-func (ap *applier) applyFeedback(g event.Group, at time.Time) Result {
-	if g.ID == "" || slices.ContainsFunc(g.Events, malformedFeedback) {
+func (ap *entryApplier) applyFeedback(g event.Group, at time.Time) Result {
+	if g.ID == "" || slices.ContainsFunc(g.Events, isMalformedFeedback) {
 		return Malformed
 	}
 	h, ok := ap.loadHistory(g.ID, at)
 	if !ok {
-		return Unknown
+		return UnknownMessage
 	}
-	b := FeedbackOf(h.records)
+	b := NewFeedbackFilter(h.records)
 	for _, e := range g.Events {
 		if !b.Accept(e) {
 			return Stale
@@ -125,7 +125,7 @@ type storedHistory struct {
 }
 
 // loadHistory returns the history of a message, or false if there is no such message.
-func (ap *applier) loadHistory(id mail.MessageID, at time.Time) (storedHistory, bool) {
+func (ap *entryApplier) loadHistory(id mail.MessageID, at time.Time) (storedHistory, bool) {
 	var h storedHistory
 	h.draft, h.open = ap.loadDraft(id, at)
 	if h.open {
@@ -149,7 +149,7 @@ func (ap *applier) loadHistory(id mail.MessageID, at time.Time) (storedHistory, 
 }
 
 // appendHistory adds events that change no recipient to a history.
-func (ap *applier) appendHistory(h storedHistory, events []event.Event) {
+func (ap *entryApplier) appendHistory(h storedHistory, events []event.Event) {
 	d := h.draft
 	for _, e := range events {
 		d.records = append(d.records, ap.encodeRecord(d.at, e))
@@ -162,7 +162,7 @@ func (ap *applier) appendHistory(h storedHistory, events []event.Event) {
 }
 
 // openRecordRows returns the encoded history records of a queued message.
-func (ap *applier) openRecordRows(d *draft) [][]byte {
+func (ap *entryApplier) openRecordRows(d *draft) [][]byte {
 	rows := make([][]byte, d.st.records)
 	for n := range d.st.records {
 		rows[n] = ap.recordRow(d.id, n)
@@ -171,7 +171,7 @@ func (ap *applier) openRecordRows(d *draft) [][]byte {
 }
 
 // recordRow returns encoded history record n of a queued message. It panics if the row is missing.
-func (ap *applier) recordRow(id mail.MessageID, n uint32) []byte {
+func (ap *entryApplier) recordRow(id mail.MessageID, n uint32) []byte {
 	row, ok := ap.r.Get(ap.key.Record(id, n))
 	if !ok {
 		panic("internal error: a history entry of message " + string(id) + " is missing from the queue's database")
@@ -181,10 +181,10 @@ func (ap *applier) recordRow(id mail.MessageID, n uint32) []byte {
 
 // appendClosedHistory adds the draft's records to a closed history that is stored under day. The history moves
 // to the current day, so that applications have the full retention period to read the new events.
-func (ap *applier) appendClosedHistory(d *draft, day uint32, rows [][]byte) {
+func (ap *entryApplier) appendClosedHistory(d *draft, day uint32, rows [][]byte) {
 	ap.indexRecords(d)
 	ap.closed.rows = append(append(ap.closed.rows[:0], rows...), d.records...)
-	if day != closedDay(d.id, d.at) {
+	if day != completionDay(d.id, d.at) {
 		ap.w.Delete(ap.key.Closed(day, d.id))
 	}
 	ap.storeClosedHistory(d.id, d.at)

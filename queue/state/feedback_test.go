@@ -8,20 +8,20 @@ import (
 )
 
 func TestFeedbackIsBounded(t *testing.T) {
-	all := make([]uint32, MaxFeedback)
+	all := make([]uint32, maxFeedback)
 	for i := range all {
 		all[i] = uint32(i)
 	}
 	history := []Record{{Event: &event.Delivered{Recipients: all}}}
-	for n := range uint32(MaxFeedback - 1) {
+	for n := range uint32(maxFeedback - 1) {
 		history = append(history, Record{Event: &event.BounceReceived{Recipient: n}})
 	}
-	b := FeedbackOf(history)
+	b := NewFeedbackFilter(history)
 	if b.Accept(&event.ComplaintReceived{Recipients: all[:2]}) || !b.Accept(&event.ComplaintReceived{Recipients: all[:1]}) || b.Accept(&event.ComplaintReceived{}) {
-		t.Errorf("Accept() does not enforce the limit of %d", MaxFeedback)
+		t.Errorf("Accept() does not enforce the limit of %d", maxFeedback)
 	}
 	long := strings.Repeat("x", event.MaxFeedbackText+1)
-	if !malformedFeedback(&event.BounceReceived{Final: long}) || !malformedFeedback(&event.ComplaintReceived{Type: long}) {
+	if !isMalformedFeedback(&event.BounceReceived{Final: long}) || !isMalformedFeedback(&event.ComplaintReceived{Type: long}) {
 		t.Error("malformedFeedback() accepts an oversized text")
 	}
 }

@@ -6,15 +6,14 @@ import (
 	"strings"
 
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 // An operator or the relay holds a whole message, which its status row records. Policy rules and operators also
 // hold individual recipients, which are in the phase Held. If all remaining recipients are held, the message also
 // counts as held.
 
-// validPolicyActions reports whether every policy action's recipient indexes are sorted and in range.
-func validPolicyActions(a *event.Accepted) bool {
+// hasValidPolicyActions reports whether every policy action's recipient indexes are sorted and in range.
+func hasValidPolicyActions(a *event.Accepted) bool {
 	for i := range a.Treatments {
 		list := a.Treatments[i].Recipients
 		if !slices.IsSorted(list) || (len(list) > 0 && int(list[len(list)-1]) >= len(a.Envelope.Recipients)) {
@@ -32,11 +31,11 @@ func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 			continue
 		}
 		if len(t.Recipients) == 0 {
-			d.st.roster.All(func(_ uint32, r *roster.Recipient) { r.Phase = roster.Held })
+			d.st.roster.All(func(_ uint32, r *Recipient) { r.Phase = Held })
 		}
 		for _, n := range t.Recipients {
 			r, _ := d.st.roster.At(n)
-			r.Phase = roster.Held
+			r.Phase = Held
 		}
 	}
 }
@@ -44,8 +43,8 @@ func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 // hold applies a Held event to the message or some of its recipients.
 func (d *draft) hold(e *event.Held) Result {
 	if len(e.Recipients) > 0 {
-		hold := &roster.Hold{By: e.By, Why: e.Why}
-		return d.updateRecipients(e.Recipients, canBeHeld, func(_ uint32, r *roster.Recipient) { d.holdRecipient(r, hold) })
+		hold := &Hold{By: e.By, Why: e.Why}
+		return d.updateRecipients(e.Recipients, canBeHeld, func(_ uint32, r *Recipient) { d.holdRecipient(r, hold) })
 	}
 	if d.st.held || d.st.roster.Summarize().Open == 0 {
 		return Stale
@@ -57,25 +56,25 @@ func (d *draft) hold(e *event.Held) Result {
 }
 
 // canBeHeld reports whether a recipient is queued and has no hold of its own.
-func canBeHeld(r *roster.Recipient) bool { return r.Phase.IsQueued() && !hasOwnHold(r) }
+func canBeHeld(r *Recipient) bool { return r.Phase.IsQueued() && !hasOwnHold(r) }
 
 // hasOwnHold reports whether a policy rule or an operator holds the recipient itself.
-func hasOwnHold(r *roster.Recipient) bool { return r.Phase == roster.Held || r.Hold != nil }
+func hasOwnHold(r *Recipient) bool { return r.Phase == Held || r.Hold != nil }
 
 // holdRecipient gives a recipient an operator's hold.
-func (d *draft) holdRecipient(r *roster.Recipient, hold *roster.Hold) {
+func (d *draft) holdRecipient(r *Recipient, hold *Hold) {
 	d.st.heldSingly = true
 	r.Hold = hold
-	if r.Phase == roster.Pending {
-		r.Phase = roster.Held
+	if r.Phase == Pending {
+		r.Phase = Held
 	}
 }
 
 // releaseRecipient ends the recipient's own hold.
-func releaseRecipient(r *roster.Recipient) {
+func releaseRecipient(r *Recipient) {
 	r.Hold = nil
-	if r.Phase == roster.Held {
-		r.Phase = roster.Pending
+	if r.Phase == Held {
+		r.Phase = Pending
 	}
 }
 
@@ -85,7 +84,7 @@ func (d *draft) release(e *event.Released) Result {
 		d.distributeHold()
 	}
 	if len(e.Recipients) > 0 || e.Exempt {
-		return d.updateRecipients(e.Recipients, hasOwnHold, func(_ uint32, r *roster.Recipient) { releaseRecipient(r) })
+		return d.updateRecipients(e.Recipients, hasOwnHold, func(_ uint32, r *Recipient) { releaseRecipient(r) })
 	}
 	result := Stale
 	if d.st.held {
@@ -95,7 +94,7 @@ func (d *draft) release(e *event.Released) Result {
 	if e.Own || (d.st.roster.Summarize().Held == 0 && !d.st.heldSingly) {
 		return result
 	}
-	d.st.roster.All(func(_ uint32, r *roster.Recipient) {
+	d.st.roster.All(func(_ uint32, r *Recipient) {
 		if hasOwnHold(r) {
 			releaseRecipient(r)
 			result = Applied
@@ -105,7 +104,7 @@ func (d *draft) release(e *event.Released) Result {
 }
 
 // clearHold ends the hold of the whole message.
-func (s *status) clearHold() {
+func (s *messageStatus) clearHold() {
 	s.held = false
 	s.heldBy = ""
 	s.heldReason = ""
@@ -114,7 +113,7 @@ func (s *status) clearHold() {
 // distributeHold replaces a hold of the whole message with one for each queued recipient. An imported message stays
 // suspended.
 func (d *draft) distributeHold() {
-	hold := &roster.Hold{By: d.st.heldBy, Why: d.st.heldReason}
+	hold := &Hold{By: d.st.heldBy, Why: d.st.heldReason}
 	by, imported := parseImportHolder(hold.By)
 	switch {
 	case !d.st.held, imported && by == "":
@@ -126,7 +125,7 @@ func (d *draft) distributeHold() {
 	default:
 		d.st.clearHold()
 	}
-	d.st.roster.All(func(_ uint32, r *roster.Recipient) {
+	d.st.roster.All(func(_ uint32, r *Recipient) {
 		if canBeHeld(r) {
 			d.holdRecipient(r, hold)
 		}
@@ -134,22 +133,22 @@ func (d *draft) distributeHold() {
 }
 
 // matchesHeld reports whether the status still agrees with an earlier value of Message.Held.
-func (s *status) matchesHeld(held bool) bool {
+func (s *messageStatus) matchesHeld(held bool) bool {
 	if held && !s.held {
-		return allHeld(s.roster.Summarize())
+		return areAllHeld(s.roster.Summarize())
 	}
 	return held == s.held
 }
 
-// allHeld reports whether there are queued recipients and all of them are held.
-func allHeld(sum roster.Summary) bool { return sum.Held > 0 && sum.Held == sum.Open }
+// areAllHeld reports whether there are queued recipients and all of them are held.
+func areAllHeld(sum recipientSummary) bool { return sum.Held > 0 && sum.Held == sum.Open }
 
 // MarkHeldIfAllHeld marks the message as held if all of its queued recipients are.
 func (m *Message) MarkHeldIfAllHeld() {
 	if m.Held || m.hasUnheldRecipient() {
 		return
 	}
-	first := slices.IndexFunc(m.Recipients, func(r roster.Recipient) bool { return r.Phase == roster.Held })
+	first := slices.IndexFunc(m.Recipients, func(r Recipient) bool { return r.Phase == Held })
 	if first < 0 {
 		return
 	}
@@ -164,7 +163,7 @@ func (m *Message) MarkHeldIfAllHeld() {
 
 // hasUnheldRecipient reports whether a recipient is pending or in flight.
 func (m *Message) hasUnheldRecipient() bool {
-	return slices.ContainsFunc(m.Recipients, func(r roster.Recipient) bool { return r.Phase == roster.Pending || r.Phase == roster.InFlight })
+	return slices.ContainsFunc(m.Recipients, func(r Recipient) bool { return r.Phase == Pending || r.Phase == InFlight })
 }
 
 // IsHeldAsWhole reports whether the message itself has a hold, apart from those of its recipients.

@@ -12,8 +12,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/recent"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/state/rowcache"
 )
 
 // step is a group with the terms it was decided and committed in.
@@ -43,7 +42,7 @@ func TestRandomHistories(t *testing.T) {
 			steps = append(steps, st)
 			results = append(results, h.apply(st))
 		}
-		other, verdicts := replay(t, steps, &recent.Rows{Most: rapid.IntRange(1, 4096).Draw(t, "most")})
+		other, verdicts := replay(t, steps, &rowcache.Rows{Most: rapid.IntRange(1, 4096).Draw(t, "most")})
 		if !h.s.equal(other) {
 			t.Fatalf("two members differ:\n%s\n%s", Dump(h.s), Dump(other))
 		}
@@ -64,7 +63,7 @@ func (h *historian) apply(st step) Result {
 	}
 	if result == Applied && st.decided != st.term {
 		for _, e := range st.group.Events {
-			if u, ok := e.(*event.Unnoted); e.Kind() == event.KindClaimed || e.Kind() == event.KindExpired || ok && !u.Until.IsZero() {
+			if u, ok := e.(*event.EntryDeleted); e.Kind() == event.KindClaimed || e.Kind() == event.KindExpired || ok && !u.Until.IsZero() {
 				h.t.Fatalf("%v of another term was applied", e.Kind())
 			}
 		}
@@ -74,7 +73,7 @@ func (h *historian) apply(st step) Result {
 }
 
 // replay applies the steps through a row cache, in entries of random length whose bytes are cleared afterward.
-func replay(t *rapid.T, steps []step, rows *recent.Rows) (mapStore, []Result) {
+func replay(t *rapid.T, steps []step, rows *rowcache.Rows) (mapStore, []Result) {
 	s := mapStore{}
 	var results []Result
 	index := uint64(0)
@@ -108,11 +107,11 @@ func replay(t *rapid.T, steps []step, rows *recent.Rows) (mapStore, []Result) {
 // cachedStore is a store with a row cache.
 type cachedStore struct {
 	mapStore
-	*recent.Rows
+	*rowcache.Rows
 }
 
 // checkMemory compares the row cache with the store.
-func checkMemory(t *rapid.T, s mapStore, rows *recent.Rows) {
+func checkMemory(t *rapid.T, s mapStore, rows *rowcache.Rows) {
 	for n := 1; n <= 6; n++ {
 		id := messageOf(n)
 		stored, present := Load(s, id)
@@ -176,7 +175,7 @@ func (h *historian) group() event.Group {
 		return event.Group{Events: []event.Event{&event.Resumed{By: "op"}}}
 	case 17:
 		by := rapid.SampledFrom([]string{"", "op"}).Draw(h.t, "by")
-		return event.Group{ID: h.noteID(), Events: []event.Event{&event.Noted{Key: h.note(), Value: "v", Until: h.due(), By: by}}}
+		return event.Group{ID: h.noteID(), Events: []event.Event{&event.EntrySet{Key: h.note(), Value: "v", Until: h.due(), By: by}}}
 	case 18:
 		return event.Group{ID: h.noteID(), Events: []event.Event{h.unnoted()}}
 	case 2:
@@ -219,8 +218,8 @@ func (h *historian) noteID() mail.MessageID {
 }
 
 func (h *historian) unnoted() event.Event {
-	e := &event.Unnoted{Key: h.note(), By: rapid.SampledFrom([]string{"", "op"}).Draw(h.t, "by")}
-	if n, ok := NoteOf(h.s, e.Key); ok && h.chance(50, "by time") {
+	e := &event.EntryDeleted{Key: h.note(), By: rapid.SampledFrom([]string{"", "op"}).Draw(h.t, "by")}
+	if n, ok := LoadEntry(h.s, e.Key); ok && h.chance(50, "by time") {
 		e.Until = n.Until
 	}
 	return e
@@ -283,8 +282,8 @@ func (h *historian) event(m *Message) event.Event {
 	}
 	list := rapid.SliceOfN(rapid.Uint32Range(0, uint32(recipients-1)), 1, 3).Draw(h.t, "list")
 	switch {
-	case h.chance(10, "the last") && recipients > roster.ChunkSize:
-		list = []uint32{uint32(recipients - 1), roster.ChunkSize}
+	case h.chance(10, "the last") && recipients > recipientsPerChunk:
+		list = []uint32{uint32(recipients - 1), recipientsPerChunk}
 	case h.chance(20, "all"):
 		list = list[:0]
 		for n := range recipients {
@@ -303,7 +302,7 @@ func (h *historian) event(m *Message) event.Event {
 		&event.Claimed{Number: attempts + 1, Recipients: list[:1], By: process},
 		&event.Claimed{Number: attempts + 1, Recipients: list[:1], By: process},
 		&event.Returned{Number: number, Recipients: list, Due: h.due()},
-		&event.Doubted{Number: number, Recipients: list, By: process, Hold: h.chance(20, "hold")},
+		&event.InDoubt{Number: number, Recipients: list, By: process, Hold: h.chance(20, "hold")},
 		&event.Delivered{Recipients: list, Attempt: attempt},
 		&event.Deferred{Recipients: list, Attempt: attempt, Error: kind, Due: h.due()},
 		&event.Failed{Recipients: list, Attempt: attempt, Error: kind},

@@ -7,7 +7,6 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // A message that was imported from a data directory waits like one from a backup. Suspended applies only to a
@@ -38,7 +37,7 @@ func IsImportHold(e event.Event) bool {
 }
 
 // IsPaused reports whether ImportHold holds this recipient alone, because only others have been resumed.
-func IsPaused(r *roster.Recipient) bool { return r.Hold != nil && r.Hold.By == importHolder }
+func IsPaused(r *Recipient) bool { return r.Hold != nil && r.Hold.By == importHolder }
 
 // parseImportHolder reports whether a stored holder suspends an imported message, and returns who has also put
 // the message on hold, or "".
@@ -53,7 +52,7 @@ func parseImportHolder(holder string) (by string, imported bool) {
 }
 
 // splitImportHold converts the stored hold of an imported message into a suspension and an ordinary hold.
-func (l *loaded) splitImportHold() {
+func (l *loadedMessage) splitImportHold() {
 	by, imported := parseImportHolder(l.HeldBy)
 	if !imported {
 		return
@@ -66,9 +65,9 @@ func (l *loaded) splitImportHold() {
 	}
 }
 
-// ForImported returns the events that carry out a Held, Released or Resumed on an imported message that is still
+// EventsForImported returns the events that carry out a Held, Released or Resumed on an imported message that is still
 // suspended, so that its hold and its suspension stay independent. It returns nil if e applies as it is.
-func ForImported(r Reader, id mail.MessageID, e event.Event) []event.Event {
+func EventsForImported(r Reader, id mail.MessageID, e event.Event) []event.Event {
 	st, s, ok := loadStatus(r, id)
 	if !ok {
 		return nil

@@ -8,7 +8,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // failer is a *testing.T or a *rapid.T.
@@ -36,14 +35,14 @@ func checkInvariants(t failer, s mapStore) {
 		inFlight, anyHeld := uint64(0), m.Held // some: the message or a recipient is held
 		for i, r := range m.Recipients {
 			switch r.Phase {
-			case roster.Pending:
+			case Pending:
 				if earliest.IsZero() || r.Due.Before(earliest) {
 					earliest = r.Due
 				}
-			case roster.InFlight:
+			case InFlight:
 				inFlight = 1
 				flights[flight{id, r.Attempt}] += fmt.Sprint(i, " ")
-			case roster.Held:
+			case Held:
 				anyHeld = true
 			}
 		}
@@ -69,25 +68,25 @@ func checkInvariants(t failer, s mapStore) {
 		}
 		return true
 	})
-	Uploads(s, func(u Upload) bool {
+	EachUpload(s, func(u Upload) bool {
 		c.Uploads++
 		owners[u.ID] = 0
 		return true
 	})
-	if got := Count(s); got != c {
+	if got := ReadCounts(s); got != c {
 		t.Fatalf("the counters are %+v, a scan counts %+v", got, c)
 	}
 	held, suspended := CountHeld(s)
 	if held != heldBack || suspended != waiting {
 		t.Fatalf("%d held and suspended, %d of them suspended; a scan counts %d and %d", held, suspended, heldBack, waiting)
 	}
-	if Empty(s) != (c.Messages == 0 && c.Uploads == 0 && len(Days(s)) == 0 && countNotes(s) == 0 && !HasRetained(s, time.Time{}) && OldestFailed(s).IsZero()) {
-		t.Fatalf("Empty() = %v, which contradicts the counts %+v", Empty(s), c)
+	if IsEmpty(s) != (c.Messages == 0 && c.Uploads == 0 && len(HistoryDays(s)) == 0 && countNotes(s) == 0 && !HasRetained(s, time.Time{}) && OldestFailed(s).IsZero()) {
+		t.Fatalf("Empty() = %v, which contradicts the counts %+v", IsEmpty(s), c)
 	}
 	if n := CountDue(s, time.UnixMilli(1<<48-1)); n != uint64(len(due)) {
 		t.Fatalf("%d are due, a scan counts %d", n, len(due))
 	}
-	for _, row := range Due(s, DueRow{}, time.UnixMilli(1<<48-1), 1<<30) {
+	for _, row := range DueRows(s, DueRow{}, time.UnixMilli(1<<48-1), 1<<30) {
 		if !due[row] {
 			t.Fatalf("%v is in the due index, but is not due", row)
 		}
@@ -97,7 +96,7 @@ func checkInvariants(t failer, s mapStore) {
 		t.Fatalf("%v are not in the due index", due)
 	}
 	claims := len(flights)
-	Claims(s, func(c Claim) bool {
+	EachClaim(s, func(c Claim) bool {
 		list := ""
 		for _, n := range slices.Sorted(slices.Values(c.Recipients)) {
 			list += fmt.Sprint(n, " ")
@@ -124,7 +123,7 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 	open := false
 	for i, r := range m.Recipients {
 		open = open || r.Phase.IsQueued()
-		waits := r.Phase == roster.Pending || r.Phase == roster.Held
+		waits := r.Phase == Pending || r.Phase == Held
 		if waits == r.Due.IsZero() || r.Attempt > m.Attempts {
 			t.Fatalf("%s: recipient %d is inconsistent: %+v with %d attempts", id, i, r, m.Attempts)
 		}
@@ -147,7 +146,7 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 // checkContent looks for orphaned rows.
 func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 	t.Helper()
-	eachStored(s, func(k RetainedContent) bool {
+	eachStoredContent(s, func(k RetainedContent) bool {
 		_, open := owners[k.ID]
 		if _, whole := Content(s, k.ID, k.Parts-1); open || !whole {
 			t.Fatalf("the content of %s is listed as kept; open: %t, whole: %t", k.ID, open, whole)
@@ -180,8 +179,8 @@ func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 // countNotes counts the shared entries that can be looked up by key.
 func countNotes(s mapStore) int {
 	count := 0
-	EachNote(s, "", func(n Note) bool {
-		if found, ok := NoteOf(s, n.Key); ok && found == n {
+	EachEntry(s, "", func(n Entry) bool {
+		if found, ok := LoadEntry(s, n.Key); ok && found == n {
 			count++
 		}
 		return true

@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )
 
@@ -22,13 +22,13 @@ const (
 )
 
 // budgetedTable returns the table of the idempotency keys that are within their application's budget.
-func (s *shard) budgetedTable(retention time.Duration) dedupTable {
+func (s *shardRow) budgetedTable(retention time.Duration) dedupTable {
 	return dedupTable{&s.budgetedKeys, firstBudgetedTable, retention, math.MaxUint32}
 }
 
 // findIdempotencyKey returns the newest row for an idempotency key, and its generation. A key that was reused
 // after it had expired can be in both tables.
-func (s *shard) findIdempotencyKey(r Reader, b *keys.Buffer, key event.Key) (row dedupRow, in byte, ok bool) {
+func (s *shardRow) findIdempotencyKey(r Reader, b *keys.Buffer, key event.DedupKey) (row dedupRow, in byte, ok bool) {
 	row, in, ok = dedupTable{generations: &s.idempotencyKeys, first: firstIdempotencyTable}.find(r, b, key)
 	if own, ownIn, found := s.budgetedTable(0).find(r, b, key); found && (!ok || own.at.After(row.at)) {
 		return own, ownIn, true
@@ -50,11 +50,11 @@ func describeChargedRow(f *codec.Fields, c *chargedRow) {
 
 // chargeKey charges an application for a key in the younger generation of t. It reports false if the
 // application's budget is used up.
-func (ap *applier) chargeKey(t dedupTable, application string, at time.Time) bool {
+func (ap *entryApplier) chargeKey(t dedupTable, application string, at time.Time) bool {
 	if ap.rotate(t, at) {
 		ap.w.DeleteRange(keys.ChargedKey(t.current, 0), keys.ChargedKey(t.current+1, 0))
 	}
-	key := keys.ChargedKey(t.current, applicationNumber(application))
+	key := keys.ChargedKey(t.current, applicationHash(application))
 	row := chargedRow{application: application}
 	if stored, ok := readRow(ap.r, key, describeChargedRow); ok {
 		row.keys = stored.keys

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )
 
@@ -28,12 +28,12 @@ func TestApplicationCannotEvictKeysOfAnother(t *testing.T) {
 		}
 	}
 	f.accept(now, "shop", "before upgrade")
-	send("shop", "before upgrade", Repeated)
+	send("shop", "before upgrade", Resubmitted)
 	send("shop", "invoice", Applied)
-	f.s.Set(keys.ChargedKey(0, applicationNumber("news")), codec.Append(nil, &chargedRow{"news", KeyBudget/KeyCost - 1}, describeChargedRow))
+	f.s.Set(keys.ChargedKey(0, applicationHash("news")), codec.Append(nil, &chargedRow{"news", KeyBudget/KeyCost - 1}, describeChargedRow))
 	for _, key := range []string{"last in budget", "excess 1", "excess 2", "excess 3"} {
 		send("news", key, Applied)
-		send("news", key, Repeated)
+		send("news", key, Resubmitted)
 		row := readShard(f.s)
 		row.idempotencyKeys.keys = maxIdempotencyKeys
 		f.s.Set(keys.ShardKey(), codec.Append(nil, &row, describeShard))
@@ -41,15 +41,15 @@ func TestApplicationCannotEvictKeysOfAnother(t *testing.T) {
 	if got, want := ChargedKeys(f.s), (map[string]uint64{"shop": 1, "news": KeyBudget / KeyCost}); !maps.Equal(got, want) {
 		t.Errorf("ChargedKeys() = %v, want %v", got, want)
 	}
-	send("shop", "invoice", Repeated)
-	send("news", "last in budget", Repeated)
+	send("shop", "invoice", Resubmitted)
+	send("news", "last in budget", Resubmitted)
 	send("news", "excess 1", Applied)
 
 	// Budgets are renewed, and the keys of both tables expire.
 	for _, key := range []string{"excess 1", "later"} {
 		now = now.Add(retention)
 		send("news", key, Applied)
-		send("news", key, Repeated)
+		send("news", key, Resubmitted)
 	}
 	rows := 0
 	f.s.Scan([]byte{keys.Deduplication}, []byte{keys.Deduplication + 1}, func(_, _ []byte) bool { rows++; return true })

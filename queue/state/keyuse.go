@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )
 
@@ -31,7 +31,7 @@ func KeysInUse(r Reader) []KeyUse {
 type keyUseChange struct{ queued, retained, uploads int64 }
 
 // countKey updates the counters of a key, and drops a key that nothing needs. Plaintext is not counted.
-func (s *shard) countKey(id encryption.KeyID, c keyUseChange) {
+func (s *shardRow) countKey(id encryption.KeyID, c keyUseChange) {
 	if id == 0 {
 		return
 	}
@@ -56,10 +56,10 @@ func describeKeyUse(f *codec.Fields, u *KeyUse) {
 	f.Uint64(4, &u.Uploads)
 }
 
-// validChunk reports whether stored can be the form, under a key, of size bytes of content.
-func validChunk(stored []byte, size int64, key encryption.KeyID) bool {
+// isValidChunk reports whether stored can be the form, under a key, of size bytes of content.
+func isValidChunk(stored []byte, size int64, key encryption.KeyID) bool {
 	if key == 0 {
-		return size == int64(len(stored)) && size <= event.MaxPart
+		return size == int64(len(stored)) && size <= event.MaxPartBytes
 	}
-	return size <= event.MaxPart && len(stored) >= event.ChunkOverhead && int64(len(stored)) <= size+event.ChunkOverhead
+	return size <= event.MaxPartBytes && len(stored) >= event.ChunkOverhead && int64(len(stored)) <= size+event.ChunkOverhead
 }

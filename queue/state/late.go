@@ -7,22 +7,21 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 // An operator can remove a recipient whose final dot has already been sent. The outcome of that attempt arrives after
 // the recipient has completed, and possibly the whole message, and is still added to the history (PROTOCOL 16).
 
-// prevails reports whether e is a delivery that counts despite a removal.
-func prevails(e event.Event) bool {
+// overridesRemoval reports whether e is a delivery that counts despite a removal.
+func overridesRemoval(e event.Event) bool {
 	delivered, ok := e.(*event.Delivered)
 	return ok && delivered.Prevails
 }
 
-// interrupted returns the recipients that an operator has removed or bounced although the given attempt has claimed
+// interruptedRecipients returns the recipients that an operator has removed or bounced although the given attempt has claimed
 // them, and has no conclusive outcome for them. The values are their phases.
-func interrupted(history []Record, number uint32) map[uint32]roster.Phase {
-	phases := map[uint32]roster.Phase{}
+func interruptedRecipients(history []Record, number uint32) map[uint32]Phase {
+	phases := map[uint32]Phase{}
 	forget := func(list []uint32, applies bool) {
 		for _, n := range list {
 			if applies {
@@ -30,10 +29,10 @@ func interrupted(history []Record, number uint32) map[uint32]roster.Phase {
 			}
 		}
 	}
-	stop := func(list []uint32, phase roster.Phase) {
+	stop := func(list []uint32, phase Phase) {
 		selected := indexSet(list)
 		for n := range phases {
-			if phases[n] == roster.InFlight && (len(list) == 0 || selected[n]) {
+			if phases[n] == InFlight && (len(list) == 0 || selected[n]) {
 				phases[n] = phase
 			}
 		}
@@ -43,7 +42,7 @@ func interrupted(history []Record, number uint32) map[uint32]roster.Phase {
 		case *event.Claimed:
 			if e.Number == number {
 				for _, n := range e.Recipients {
-					phases[n] = roster.InFlight
+					phases[n] = InFlight
 				}
 			}
 		case *event.Delivered:
@@ -60,31 +59,31 @@ func interrupted(history []Record, number uint32) map[uint32]roster.Phase {
 			forget(e.Recipients, e.Number == number)
 		case *event.Removed:
 			if !e.Recalled { // a withdrawn message is not counted, and gets a Doubted of its own
-				stop(nil, roster.Removed)
+				stop(nil, Removed)
 			}
 		case *event.Bounced:
-			stop(e.Recipients, roster.Bounced)
+			stop(e.Recipients, Bounced)
 		case *event.Edited:
 			if len(e.Drop) > 0 {
-				stop(e.Drop, roster.Removed)
+				stop(e.Drop, Removed)
 			}
 			for i := range e.Add {
 				forget([]uint32{e.Add[i].Instead - 1}, e.Add[i].Instead > 0)
 			}
 		}
 	}
-	maps.DeleteFunc(phases, func(_ uint32, phase roster.Phase) bool { return phase == roster.InFlight })
+	maps.DeleteFunc(phases, func(_ uint32, phase Phase) bool { return phase == InFlight })
 	return phases
 }
 
 // applyLateReturn records that an attempt has not reached the recipients that were removed during it.
-func (ap *applier) applyLateReturn(id mail.MessageID, e *event.Returned, at time.Time) Result {
+func (ap *entryApplier) applyLateReturn(id mail.MessageID, e *event.Returned, at time.Time) Result {
 	h, ok := ap.loadHistory(id, at)
 	if !ok {
-		return Unknown
+		return UnknownMessage
 	}
-	stopped := interrupted(h.records, e.Number)
-	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(n uint32) bool { return stopped[n] == roster.Pending })
+	stopped := interruptedRecipients(h.records, e.Number)
+	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(n uint32) bool { return stopped[n] == Pending })
 	if len(e.Recipients) == 0 {
 		return Stale
 	}
@@ -93,14 +92,14 @@ func (ap *applier) applyLateReturn(id mail.MessageID, e *event.Returned, at time
 }
 
 // applyLateDeliveries adds the deliveries in a group to the history of a message that an operator has removed or
-// bounced. It returns Unknown if there are none.
-func (ap *applier) applyLateDeliveries(g event.Group, at time.Time) Result {
+// bounced. It returns UnknownMessage if there are none.
+func (ap *entryApplier) applyLateDeliveries(g event.Group, at time.Time) Result {
 	h, ok := ap.loadHistory(g.ID, at)
 	if !ok {
-		return Unknown
+		return UnknownMessage
 	}
 	d := h.draft
-	copies := copyMarks(h.records)
+	copies := blindCopyFlags(h.records)
 	hosts := lastHosts(h.records)
 	var late []event.Event
 	var reports []*event.Accepted
@@ -110,15 +109,15 @@ func (ap *applier) applyLateDeliveries(g event.Group, at time.Time) Result {
 			reports = append(reports, report)
 		}
 		effects.add(ev, false)
-		if !prevails(ev) {
+		if !overridesRemoval(ev) {
 			continue
 		}
 		e := ev.(*event.Delivered)
-		stopped := interrupted(h.records, e.Attempt.Number)
+		stopped := interruptedRecipients(h.records, e.Attempt.Number)
 		for _, n := range e.Recipients {
 			if phase, ok := stopped[n]; ok && int(n) < len(copies) {
 				delete(stopped, n)
-				d.uncount(n, &roster.Recipient{Recipient: mail.Recipient{Copy: copies[n]}, Phase: phase, Host: hosts[n]})
+				d.uncount(n, &Recipient{Recipient: mail.Recipient{Copy: copies[n]}, Phase: phase, Host: hosts[n]})
 				d.count(Change{Recipient: n, Copy: copies[n], Host: e.Attempt.Host, Delivered: 1})
 				late = append(late, e)
 			}
@@ -126,7 +125,7 @@ func (ap *applier) applyLateDeliveries(g event.Group, at time.Time) Result {
 		h.records = append(h.records, Record{Event: e})
 	}
 	if len(late) == 0 {
-		return Unknown
+		return UnknownMessage
 	}
 	drafts, result := ap.acceptReports(g.ID, reports, effects, at)
 	if result != Applied {
@@ -141,8 +140,8 @@ func (ap *applier) applyLateDeliveries(g event.Group, at time.Time) Result {
 	return Applied
 }
 
-// copyMarks returns, for each recipient of a message, whether it is a blind copy.
-func copyMarks(history []Record) (marks []bool) {
+// blindCopyFlags returns, for each recipient of a message, whether it is a blind copy.
+func blindCopyFlags(history []Record) (marks []bool) {
 	for _, r := range history {
 		switch e := r.Event.(type) {
 		case *event.Accepted:

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 // apply applies one event to the draft. It returns Stale if the event has no effect.
@@ -14,16 +13,16 @@ func (d *draft) apply(e event.Event) Result {
 		return d.claim(e)
 	case *event.Returned:
 		return d.returnToPending(e)
-	case *event.Doubted:
+	case *event.InDoubt:
 		return d.markInDoubt(e)
 	case *event.Delivered:
 		return d.deliver(e)
 	case *event.Deferred:
 		return d.postpone(e)
 	case *event.Failed:
-		return d.failRecipients(e.Recipients, roster.Failed, e.Attempt, e.Error)
+		return d.failRecipients(e.Recipients, Failed, e.Attempt, e.Error)
 	case *event.Expired:
-		return d.failRecipients(e.Recipients, roster.Expired, e.Attempt, e.Error)
+		return d.failRecipients(e.Recipients, Expired, e.Attempt, e.Error)
 	case *event.Warned:
 		return d.warn(e)
 	case *event.Expanded:
@@ -38,7 +37,7 @@ func (d *draft) apply(e event.Event) Result {
 		if e.Recalled {
 			return d.withdraw()
 		}
-		return d.closeAll(roster.Removed)
+		return d.closeAll(Removed)
 	case *event.Bounced:
 		return d.bounce(e)
 	case *event.Resumed:
@@ -53,7 +52,7 @@ func (d *draft) apply(e event.Event) Result {
 
 // updateRecipients calls change for each listed recipient that satisfies applies. It returns Stale if none
 // does.
-func (d *draft) updateRecipients(list []uint32, applies func(*roster.Recipient) bool, change func(n uint32, r *roster.Recipient)) Result {
+func (d *draft) updateRecipients(list []uint32, applies func(*Recipient) bool, change func(n uint32, r *Recipient)) Result {
 	if len(list) == 0 {
 		return Malformed
 	}
@@ -71,14 +70,14 @@ func (d *draft) updateRecipients(list []uint32, applies func(*roster.Recipient) 
 	return result
 }
 
-// inAttempt returns a predicate for the recipients in flight in an attempt or, if number is 0, the pending
+// inAttemptPredicate returns a predicate for the recipients in flight in an attempt or, if number is 0, the pending
 // ones.
-func inAttempt(number uint32) func(*roster.Recipient) bool {
-	return func(r *roster.Recipient) bool {
+func inAttemptPredicate(number uint32) func(*Recipient) bool {
+	return func(r *Recipient) bool {
 		if number == 0 {
-			return r.Phase == roster.Pending
+			return r.Phase == Pending
 		}
-		return r.Phase == roster.InFlight && r.Attempt == number
+		return r.Phase == InFlight && r.Attempt == number
 	}
 }
 
@@ -95,10 +94,10 @@ func (d *draft) claim(e *event.Claimed) Result {
 		if !ok {
 			return Malformed
 		}
-		if r.Phase != roster.Pending {
+		if r.Phase != Pending {
 			return Stale
 		}
-		r.Phase = roster.InFlight
+		r.Phase = InFlight
 		r.Attempt = e.Number
 		r.Due = time.Time{}
 	}
@@ -112,16 +111,16 @@ func (d *draft) returnToPending(e *event.Returned) Result {
 	if e.Number == 0 || e.Late {
 		return Malformed
 	}
-	return d.updateRecipients(e.Recipients, inAttempt(e.Number), func(_ uint32, r *roster.Recipient) { r.Requeue(timeOrDefault(e.Due, d.at)) })
+	return d.updateRecipients(e.Recipients, inAttemptPredicate(e.Number), func(_ uint32, r *Recipient) { r.Requeue(timeOrDefault(e.Due, d.at)) })
 }
 
 // markInDoubt applies a Doubted event: the attempt's recipients become pending again, and the message is held
 // if the event says so.
-func (d *draft) markInDoubt(e *event.Doubted) Result {
+func (d *draft) markInDoubt(e *event.InDoubt) Result {
 	if e.Number == 0 {
 		return Malformed
 	}
-	result := d.updateRecipients(e.Recipients, inAttempt(e.Number), func(_ uint32, r *roster.Recipient) {
+	result := d.updateRecipients(e.Recipients, inAttemptPredicate(e.Number), func(_ uint32, r *Recipient) {
 		r.Requeue(timeOrDefault(e.Due, d.at))
 		r.Doubts++
 	})
@@ -140,20 +139,20 @@ func (d *draft) deliver(e *event.Delivered) Result {
 	if number == 0 || number > d.st.attempts {
 		return Malformed
 	}
-	claimed := func(r *roster.Recipient) bool {
-		stopped := r.Phase == roster.Removed || r.Phase == roster.Bounced
+	claimed := func(r *Recipient) bool {
+		stopped := r.Phase == Removed || r.Phase == Bounced
 		return number <= r.Attempt && (r.Phase.IsQueued() || (stopped && e.Prevails))
 	}
-	return d.updateRecipients(e.Recipients, claimed, func(n uint32, r *roster.Recipient) {
+	return d.updateRecipients(e.Recipients, claimed, func(n uint32, r *Recipient) {
 		d.uncount(n, r)
 		r.RecordAttempt(e.Attempt, event.ErrorNone)
-		d.complete(n, r, roster.Delivered)
+		d.complete(n, r, Delivered)
 	})
 }
 
 // postpone applies a Deferred event. If it has no error, the retry schedule does not advance.
 func (d *draft) postpone(e *event.Deferred) Result {
-	return d.updateRecipients(e.Recipients, inAttempt(e.Attempt.Number), func(_ uint32, r *roster.Recipient) {
+	return d.updateRecipients(e.Recipients, inAttemptPredicate(e.Attempt.Number), func(_ uint32, r *Recipient) {
 		r.Requeue(timeOrDefault(e.Due, d.at))
 		if e.Error == event.ErrorNone {
 			return
@@ -166,8 +165,8 @@ func (d *draft) postpone(e *event.Deferred) Result {
 }
 
 // failRecipients completes an attempt's recipients as Failed or Expired.
-func (d *draft) failRecipients(list []uint32, phase roster.Phase, a event.Attempt, kind event.ErrorKind) Result {
-	return d.updateRecipients(list, inAttempt(a.Number), func(n uint32, r *roster.Recipient) {
+func (d *draft) failRecipients(list []uint32, phase Phase, a event.Attempt, kind event.ErrorKind) Result {
+	return d.updateRecipients(list, inAttemptPredicate(a.Number), func(n uint32, r *Recipient) {
 		r.RecordAttempt(a, kind)
 		d.complete(n, r, phase)
 	})
@@ -175,8 +174,8 @@ func (d *draft) failRecipients(list []uint32, phase roster.Phase, a event.Attemp
 
 // warn records a delay warning for the queued recipients that have had the previous one.
 func (d *draft) warn(e *event.Warned) Result {
-	next := func(r *roster.Recipient) bool { return r.Phase.IsQueued() && r.Warned+1 == e.Step }
-	return d.updateRecipients(e.Recipients, next, func(_ uint32, r *roster.Recipient) { r.Warned = e.Step })
+	next := func(r *Recipient) bool { return r.Phase.IsQueued() && r.Warned+1 == e.Step }
+	return d.updateRecipients(e.Recipients, next, func(_ uint32, r *Recipient) { r.Warned = e.Step })
 }
 
 // expand adds the recipients that a pending recipient expands to, and completes it unless more follow.
@@ -185,21 +184,21 @@ func (d *draft) expand(e *event.Expanded) Result {
 	switch {
 	case !ok, e.Nobody != (len(e.Into) == 0), e.Nobody && e.More:
 		return Malformed
-	case r.Phase != roster.Pending, e.Count != 0 && e.Count != d.st.roster.Count():
+	case r.Phase != Pending, e.Count != 0 && e.Count != d.st.roster.Count():
 		return Stale
 	}
-	r.Expansion = &roster.Expansion{Router: e.Router, Handling: e.Handling}
+	r.Expansion = &Expansion{Router: e.Router, Handling: e.Handling}
 	if !e.More {
-		d.complete(e.Recipient, r, roster.Expanded)
+		d.complete(e.Recipient, r, Expanded)
 	}
 	if e.Nobody { // nothing replaces the recipient, so it counts as removed
 		d.count(Change{Recipient: e.Recipient, Copy: r.Copy, Accepted: 1, Removed: 1})
 	}
 	reroute := r.Reroute // adding recipients invalidates r
 	for _, into := range e.Into {
-		d.addRecipient(roster.Recipient{
+		d.addRecipient(Recipient{
 			Recipient: into.Recipient, Due: d.at, Reroute: reroute,
-			Origin: roster.Origin{Parent: e.Recipient + 1, Item: into.Item, Apart: into.Apart},
+			Origin: Origin{Parent: e.Recipient + 1, Item: into.Item, Apart: into.Apart},
 		})
 	}
 	return Applied
@@ -221,24 +220,24 @@ func (d *draft) edit(e *event.Edited) Result {
 		case !r.Phase.IsQueued():
 			return Stale
 		}
-		d.complete(n, r, roster.Removed)
+		d.complete(n, r, Removed)
 	}
-	var added roster.Recipient // replacements inherit the hold and the route of the recipient that they replace
+	var added Recipient // replacements inherit the hold and the route of the recipient that they replace
 	for i := range e.Add {
 		a := &e.Add[i]
 		if a.Instead == 0 {
-			added = roster.Recipient{}
+			added = Recipient{}
 		}
 		if again := i > 0 && e.Add[i-1].Instead == a.Instead; a.Instead > 0 && !again {
 			r, ok := d.st.roster.At(a.Instead - 1)
 			switch {
 			case !ok || a.Instead > e.Count:
 				return Malformed
-			case r.Phase != roster.Pending && r.Phase != roster.Held:
+			case r.Phase != Pending && r.Phase != Held:
 				return Stale
 			}
-			added = roster.Recipient{Phase: r.Phase, Hold: r.Hold, Reroute: r.Reroute}
-			d.complete(a.Instead-1, r, roster.Expanded)
+			added = Recipient{Phase: r.Phase, Hold: r.Hold, Reroute: r.Reroute}
+			d.complete(a.Instead-1, r, Expanded)
 		}
 		added.Recipient = a.Recipient
 		added.Due = d.at
@@ -260,11 +259,11 @@ func (d *draft) resume() Result {
 // retry makes the pending recipients due. A held message stays held.
 func (d *draft) retry(e *event.Retried) Result {
 	if len(e.Recipients) > 0 {
-		return d.updateRecipients(e.Recipients, inAttempt(0), func(_ uint32, r *roster.Recipient) { r.Due = timeOrDefault(e.Due, d.at) })
+		return d.updateRecipients(e.Recipients, inAttemptPredicate(0), func(_ uint32, r *Recipient) { r.Due = timeOrDefault(e.Due, d.at) })
 	}
 	result := Stale
-	d.st.roster.All(func(_ uint32, r *roster.Recipient) {
-		if r.Phase == roster.Pending {
+	d.st.roster.All(func(_ uint32, r *Recipient) {
+		if r.Phase == Pending {
 			r.Due = timeOrDefault(e.Due, d.at)
 			result = Applied
 		}
@@ -273,22 +272,22 @@ func (d *draft) retry(e *event.Retried) Result {
 }
 
 // isQueued reports whether a recipient has not completed.
-func isQueued(r *roster.Recipient) bool { return r.Phase.IsQueued() }
+func isQueued(r *Recipient) bool { return r.Phase.IsQueued() }
 
 // bounce applies a Bounced event to the message or some of its recipients.
 func (d *draft) bounce(e *event.Bounced) Result {
 	if len(e.Recipients) == 0 {
-		return d.closeAll(roster.Bounced)
+		return d.closeAll(Bounced)
 	}
-	return d.updateRecipients(e.Recipients, isQueued, func(n uint32, r *roster.Recipient) { d.complete(n, r, roster.Bounced) })
+	return d.updateRecipients(e.Recipients, isQueued, func(n uint32, r *Recipient) { d.complete(n, r, Bounced) })
 }
 
 // closeAll completes all queued recipients as Removed or Bounced.
-func (d *draft) closeAll(phase roster.Phase) Result {
-	d.st.keep = d.st.keep && phase != roster.Removed
-	d.removed = phase == roster.Removed
+func (d *draft) closeAll(phase Phase) Result {
+	d.st.keep = d.st.keep && phase != Removed
+	d.removed = phase == Removed
 	result := Stale
-	d.st.roster.All(func(n uint32, r *roster.Recipient) {
+	d.st.roster.All(func(n uint32, r *Recipient) {
 		if r.Phase.IsQueued() {
 			d.complete(n, r, phase)
 			result = Applied

@@ -7,7 +7,6 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // The functions in this file answer questions about a message without loading its recipients or its history, of which a
@@ -16,7 +15,7 @@ import (
 // Progress is the delivery status of one recipient of a queued message.
 type Progress struct {
 	// Recipient lacks the address and its parameters if it is in the original envelope.
-	roster.Recipient
+	Recipient
 	// MessageHeld is Message.Held.
 	MessageHeld bool
 }
@@ -43,9 +42,9 @@ func LoadProgress(r Reader, id mail.MessageID, n uint32) (Progress, bool) {
 }
 
 // isHeld returns the value of Message.Held.
-func (s *status) isHeld() bool {
+func (s *messageStatus) isHeld() bool {
 	by, imported := parseImportHolder(s.heldBy)
-	return (s.held && (!imported || by != "")) || allHeld(s.roster.Summarize())
+	return (s.held && (!imported || by != "")) || areAllHeld(s.roster.Summarize())
 }
 
 // IsBeingTried reports whether a message that is not held has a recipient that is in flight, or due at now.
@@ -63,7 +62,7 @@ func Acceptance(r Reader, id mail.MessageID) (*event.Accepted, time.Time, bool) 
 	key := keys.IDKey(keys.Message, id)
 	row := readRows(r, key)[0]
 	if row == nil {
-		closed, ok := closedHistory(r, id)
+		closed, ok := readCompletedHistory(r, id)
 		if !ok {
 			return nil, time.Time{}, false
 		}
@@ -74,14 +73,14 @@ func Acceptance(r Reader, id mail.MessageID) (*event.Accepted, time.Time, bool) 
 	return a, TimelineOf(r).Wall(record.At), ok
 }
 
-// closedHistory returns the encoded records of a completed message.
-func closedHistory(r Reader, id mail.MessageID) (*records, bool) {
-	days := Days(r)
+// readCompletedHistory returns the encoded records of a completed message.
+func readCompletedHistory(r Reader, id mail.MessageID) (*historyRow, bool) {
+	days := HistoryDays(r)
 	if first := slices.Index(days, keys.DayOf(id.Time())); first > 0 { // most messages complete on the day they arrive
 		days = append(slices.Clone(days[first:]), days[:first]...)
 	}
 	for _, day := range days {
-		if closed, ok := readRow(r, keys.ClosedKey(day, id), describeRecords); ok {
+		if closed, ok := readRow(r, keys.ClosedKey(day, id), describeHistoryRow); ok {
 			return closed, true
 		}
 	}

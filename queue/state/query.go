@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // RowCache is an optional interface of a Reader that caches rows. It is safe for concurrent use.
@@ -61,7 +60,7 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	s := decodeShard(r, rows[2])
 	memory, cached := r.(RowCache)
 	if cached {
-		if known, ok := memory.Noted(key, rows[0]).(*loaded); ok {
+		if known, ok := memory.Noted(key, rows[0]).(*loadedMessage); ok {
 			return known.clone().message(s), true
 		}
 	}
@@ -69,7 +68,7 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	if cached && st.roster.Chunked() { // the other rows must come from the same snapshot
 		return load(struct{ Reader }{r}, id)
 	}
-	l := assemble(r, id, &st, rows[1])
+	l := assembleMessage(r, id, &st, rows[1])
 	if !cached {
 		return l.message(s), true
 	}
@@ -77,29 +76,29 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	return l.clone().message(s), true
 }
 
-// loaded is a decoded message and the era in which it is free.
-type loaded struct {
+// loadedMessage is a decoded message and the era in which it is free.
+type loadedMessage struct {
 	Message
 	exemptEra uint32
 }
 
 // clone returns a copy of l with its own recipients.
-func (l *loaded) clone() *loaded {
+func (l *loadedMessage) clone() *loadedMessage {
 	c := *l
 	c.Recipients = slices.Clone(c.Recipients)
 	return &c
 }
 
 // message returns the message, with Suspended set from the shard's current state. It modifies l.
-func (l *loaded) message(s *shard) *Message {
+func (l *loadedMessage) message(s *shardRow) *Message {
 	l.Suspended = l.Suspended || s.suspends(l.exemptEra)
 	return &l.Message
 }
 
-// assemble builds a message from its status and its encoded Accepted record.
-func assemble(r Reader, id mail.MessageID, st *status, record []byte) *loaded {
+// assembleMessage builds a message from its status and its encoded Accepted record.
+func assembleMessage(r Reader, id mail.MessageID, st *messageStatus, record []byte) *loadedMessage {
 	accepted := decodeAccepted(id, record)
-	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
+	st.roster.Bind(id, rowSource{Rows: r, In: new(codec.Fields)})
 	return assemblePart(st, &accepted, 0, math.MaxUint32)
 }
 
@@ -112,8 +111,8 @@ func decodeAccepted(id mail.MessageID, record []byte) Record {
 }
 
 // assemblePart builds a message that has up to limit of its recipients, starting at first. The roster must be bound.
-func assemblePart(st *status, accepted *Record, first, limit uint32) *loaded {
-	l := &loaded{exemptEra: st.exemptEra, Message: Message{
+func assemblePart(st *messageStatus, accepted *Record, first, limit uint32) *loadedMessage {
+	l := &loadedMessage{exemptEra: st.exemptEra, Message: Message{
 		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: st.roster.Recipients(first, limit),
 		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts, Reroutes: st.reroutes,
 	}}
@@ -142,7 +141,7 @@ func (m *Message) DueAt(now time.Time) []uint32 {
 		return nil
 	}
 	for i := range m.Recipients {
-		if r := &m.Recipients[i]; r.Phase == roster.Pending && !r.Due.After(now) {
+		if r := &m.Recipients[i]; r.Phase == Pending && !r.Due.After(now) {
 			list = append(list, uint32(i))
 		}
 	}
@@ -164,9 +163,9 @@ func IsCurrentAttempt(r Reader, id mail.MessageID, number uint32, recipients []u
 	return true
 }
 
-// Due returns up to limit rows of the due index, in order, that follow after and are due at or before until. A
+// DueRows returns up to limit rows of the due index, in order, that follow after and are due at or before until. A
 // zero after starts at the beginning.
-func Due(r Reader, after DueRow, until time.Time, limit int) []DueRow {
+func DueRows(r Reader, after DueRow, until time.Time, limit int) []DueRow {
 	var rows []DueRow
 	if limit <= 0 {
 		return nil
@@ -210,23 +209,23 @@ func scanDue(r Reader, era uint32, from DueRow, until time.Time, f func(key []by
 	}
 	hi := keys.DueKey(era, timeline.dueStamp(until).Add(time.Millisecond), "")
 	catchingUp := until.Before(timeline.End())
-	r.Scan(lo, hi, func(k, _ []byte) bool { return (catchingUp && scheduledAfter(r, k, until)) || f(k) })
+	r.Scan(lo, hi, func(k, _ []byte) bool { return (catchingUp && isScheduledAfter(r, k, until)) || f(k) })
 }
 
-// scheduledAfter reports whether a key of the due index is the release time of scheduled mail that
+// isScheduledAfter reports whether a key of the due index is the release time of scheduled mail that
 // lies after until. Release times are wall-clock time, so they sort too early among timestamps
 // that are ahead.
-func scheduledAfter(r Reader, key []byte, until time.Time) bool {
+func isScheduledAfter(r Reader, key []byte, until time.Time) bool {
 	due, id := keys.ParseDue(key)
 	if !due.After(until) {
 		return false
 	}
 	accepted, ok := readRow(r, keys.IDKey(keys.Message, id), describeRecord)
-	return ok && isRelease(due, accepted.Event.(*event.Accepted))
+	return ok && isReleaseTime(due, accepted.Event.(*event.Accepted))
 }
 
-// Claims calls f for each attempt in progress, ordered by message ID and attempt number.
-func Claims(r Reader, f func(Claim) bool) {
+// EachClaim calls f for each attempt in progress, ordered by message ID and attempt number.
+func EachClaim(r Reader, f func(Claim) bool) {
 	r.Scan([]byte{keys.Claim}, []byte{keys.Claim + 1}, func(k, row []byte) bool {
 		c := decodeRow(k, row, describeClaim)
 		c.ID = mail.MessageID(k[1 : 1+keys.IDLength])
@@ -259,7 +258,7 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 		r.Scan(keys.NumberedKey(keys.History, id, 0), keys.After(keys.NumberedKey(keys.History, id, 1<<32-1)), add)
 		return history, true
 	}
-	closed, ok := closedHistory(r, id)
+	closed, ok := readCompletedHistory(r, id)
 	if !ok {
 		return nil, false
 	}
@@ -284,8 +283,8 @@ func EachQueuedFrom(r Reader, lo, hi mail.MessageID, f func(mail.MessageID) bool
 	r.Scan(keys.IDKey(keys.Status, lo), keys.IDKey(keys.Status, hi), func(k, _ []byte) bool { return f(mail.MessageID(k[1:])) })
 }
 
-// EachClosedHistory calls f for each ID with a closed history, including abandoned IDs, ordered by day and ID.
-func EachClosedHistory(r Reader, f func(mail.MessageID) bool) {
+// EachCompletedID calls f for each ID with a closed history, including abandoned IDs, ordered by day and ID.
+func EachCompletedID(r Reader, f func(mail.MessageID) bool) {
 	r.Scan([]byte{keys.Closed}, []byte{keys.Closed + 1}, func(k, _ []byte) bool {
 		return f(mail.MessageID(k[5:]))
 	})
@@ -310,7 +309,7 @@ func EachCompleted(r Reader, day uint32, lo, hi mail.MessageID, f func(Completed
 
 // History decodes the message's history records.
 func (p CompletedMessage) History() []Record {
-	closed := decodeRow(p.key, p.row, describeRecords)
+	closed := decodeRow(p.key, p.row, describeHistoryRow)
 	history := make([]Record, len(closed.rows))
 	for i, row := range closed.rows {
 		history[i] = p.timeline.Record(decodeRow(p.key, row, describeRecord))
@@ -321,12 +320,12 @@ func (p CompletedMessage) History() []Record {
 
 // Last returns the time of the message's last history record.
 func (p CompletedMessage) Last() time.Time {
-	closed := decodeRow(p.key, p.row, describeRecords)
+	closed := decodeRow(p.key, p.row, describeHistoryRow)
 	return p.timeline.Wall(decodeRow(p.key, closed.rows[len(closed.rows)-1], describeRecord).At)
 }
 
-// Count returns the shard's counters.
-func Count(r Reader) Counts {
+// ReadCounts returns the shard's counters.
+func ReadCounts(r Reader) Counts {
 	row := readRows(r, keys.ShardKey())[0]
 	if row == nil {
 		return Counts{}
@@ -335,33 +334,33 @@ func Count(r Reader) Counts {
 	return s.counts
 }
 
-// Empty reports whether the shard has no queued messages, uploads, history, shared entries or retained
+// IsEmpty reports whether the shard has no queued messages, uploads, history, shared entries or retained
 // content, and no daily totals that exist only here.
-func Empty(r Reader) bool {
+func IsEmpty(r Reader) bool {
 	s := readShard(r)
 	if s.totals.Archived != s.totals.Version || !OldestFailed(r).IsZero() {
 		return false
 	}
-	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasSharedNotes(r) && !HasRetained(r, time.Time{}) && ReadAuditLog(r).Last == 0
+	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasNonTimelineEntries(r) && !HasRetained(r, time.Time{}) && ReadAuditLog(r).Last == 0
 }
 
-// LastTime returns the newest timestamp of any applied group, as it is stored. A leader uses none
+// LastTimestamp returns the newest timestamp of any applied group, as it is stored. A leader uses none
 // below it (PROTOCOL 20).
-func LastTime(r Reader) time.Time { return readShard(r).last }
+func LastTimestamp(r Reader) time.Time { return readShard(r).last }
 
-// Days returns the days that have closed history, in ascending order.
-func Days(r Reader) []uint32 { return readShard(r).days }
+// HistoryDays returns the days that have closed history, in ascending order.
+func HistoryDays(r Reader) []uint32 { return readShard(r).days }
 
 // readShard returns the shard's row, or the zero value for a new shard.
-func readShard(r Reader) shard {
+func readShard(r Reader) shardRow {
 	if s, ok := readRow(r, keys.ShardKey(), describeShard); ok {
 		return *s
 	}
-	return shard{}
+	return shardRow{}
 }
 
-// Uploads calls f for each unfinished upload, in ID order.
-func Uploads(r Reader, f func(Upload) bool) {
+// EachUpload calls f for each unfinished upload, in ID order.
+func EachUpload(r Reader, f func(Upload) bool) {
 	timeline := TimelineOf(r)
 	r.Scan([]byte{keys.Upload}, []byte{keys.Upload + 1}, func(k, row []byte) bool {
 		u := decodeRow(k, row, describeUpload)

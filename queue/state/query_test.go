@@ -10,10 +10,9 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // populated returns a shard with these messages: 1 is due now, 2 is due in an hour, 3 is expanded and claimed,
@@ -54,27 +53,27 @@ func populated(t *testing.T) (mapStore, []mail.MessageID) {
 func TestDueIsInOrderAndInPages(t *testing.T) {
 	s, ids := populated(t)
 	all := []DueRow{{epoch, ids[1]}, {epoch, ids[3]}, {epoch.Add(time.Hour), ids[2]}}
-	if got := Due(s, DueRow{}, epoch.Add(time.Hour), 10); !reflect.DeepEqual(got, all) {
+	if got := DueRows(s, DueRow{}, epoch.Add(time.Hour), 10); !reflect.DeepEqual(got, all) {
 		t.Errorf("Due() = %v, want %v", got, all)
 	}
-	if got := Due(s, DueRow{}, epoch.Add(time.Hour-1), 10); !reflect.DeepEqual(got, all[:2]) {
+	if got := DueRows(s, DueRow{}, epoch.Add(time.Hour-1), 10); !reflect.DeepEqual(got, all[:2]) {
 		t.Errorf("Due() within the hour = %v, want %v", got, all[:2])
 	}
-	if got := Due(s, DueRow{}, epoch.Add(-time.Millisecond), 10); got != nil {
+	if got := DueRows(s, DueRow{}, epoch.Add(-time.Millisecond), 10); got != nil {
 		t.Errorf("Due() before any due time = %v, want nil", got)
 	}
 	var after DueRow
 	for i := range all {
-		page := Due(s, after, epoch.Add(time.Hour), 1)
+		page := DueRows(s, after, epoch.Add(time.Hour), 1)
 		if !reflect.DeepEqual(page, all[i:i+1]) {
 			t.Fatalf("Due() page %d = %v, want %v", i, page, all[i:i+1])
 		}
 		after = page[0]
 	}
-	if got := Due(s, after, epoch.Add(time.Hour), 1); got != nil {
+	if got := DueRows(s, after, epoch.Add(time.Hour), 1); got != nil {
 		t.Errorf("Due() after the last row = %v, want nil", got)
 	}
-	if got := Due(s, DueRow{}, epoch, 0); got != nil {
+	if got := DueRows(s, DueRow{}, epoch, 0); got != nil {
 		t.Errorf("Due() with limit 0 = %v, want nil", got)
 	}
 	if n := CountDue(s, epoch); n != 2 {
@@ -88,7 +87,7 @@ func TestLoad(t *testing.T) {
 	if !ok || m.Accepted.Subject != "s" || m.Accepted.Content != nil || !m.At.Equal(epoch) || m.Attempts != 1 {
 		t.Fatalf("Load() = %+v, want subject s, no content and 1 attempt", m)
 	}
-	if got := m.Recipients[2]; got.Address.String() != "c@y" || got.Notify != mail.NotifyNever || got.Phase != roster.InFlight {
+	if got := m.Recipients[2]; got.Address.String() != "c@y" || got.Notify != mail.NotifyNever || got.Phase != InFlight {
 		t.Errorf("expanded recipient = %+v, want c@y with NOTIFY=NEVER in flight", got)
 	}
 	if got := m.DueAt(epoch); !reflect.DeepEqual(got, []uint32{1}) {
@@ -130,13 +129,13 @@ func TestCurrent(t *testing.T) {
 func TestClaimsAndUploads(t *testing.T) {
 	s, ids := populated(t)
 	var claims []Claim
-	Claims(s, func(c Claim) bool { claims = append(claims, c); return true })
+	EachClaim(s, func(c Claim) bool { claims = append(claims, c); return true })
 	want := Claim{ID: ids[3], Number: 1, Recipients: []uint32{2}, By: event.Process{Node: "n1", Boot: 7}, Term: 4, At: epoch}
 	if !reflect.DeepEqual(claims, []Claim{want}) {
 		t.Errorf("Claims() = %+v, want only %+v", claims, want)
 	}
 	var uploads []Upload
-	Uploads(s, func(u Upload) bool { uploads = append(uploads, u); return true })
+	EachUpload(s, func(u Upload) bool { uploads = append(uploads, u); return true })
 	if len(uploads) != 1 || uploads[0].ID != ids[5] || !uploads[0].Renewed.Equal(epoch) {
 		t.Errorf("Uploads() = %+v, want only message 5, renewed at the epoch", uploads)
 	}
@@ -162,11 +161,11 @@ func TestOpenAndClosed(t *testing.T) {
 		t.Errorf("EachQueued() = %v, want %v", open, ids[1:4])
 	}
 	var closed []mail.MessageID
-	EachClosedHistory(s, func(id mail.MessageID) bool { closed = append(closed, id); return true })
+	EachCompletedID(s, func(id mail.MessageID) bool { closed = append(closed, id); return true })
 	if !reflect.DeepEqual(closed, ids[4:5]) {
 		t.Errorf("EachClosedHistory() = %v, want %v", closed, ids[4:5])
 	}
-	if days := Days(s); !reflect.DeepEqual(days, []uint32{keys.DayOf(epoch)}) {
+	if days := HistoryDays(s); !reflect.DeepEqual(days, []uint32{keys.DayOf(epoch)}) {
 		t.Errorf("Days() = %v, want only the epoch's day", days)
 	}
 }
@@ -216,8 +215,8 @@ func TestLongRepliesAreTruncatedOnlyInStatus(t *testing.T) {
 		t.Fatalf("Apply() = %v, want Applied", r)
 	}
 	m, _ := Load(s, ids[1])
-	if got := len(m.Recipients[0].Reply.Text); got != roster.MaxReplyText {
-		t.Errorf("the reply in the status has %d bytes, want %d", got, roster.MaxReplyText)
+	if got := len(m.Recipients[0].Reply.Text); got != maxReplyTextBytes {
+		t.Errorf("the reply in the status has %d bytes, want %d", got, maxReplyTextBytes)
 	}
 	history, _ := History(s, ids[1])
 	if got := history[1].Event.(*event.Failed).Attempt.Reply.Text; got != text {
@@ -227,7 +226,7 @@ func TestLongRepliesAreTruncatedOnlyInStatus(t *testing.T) {
 
 func TestLargeContentIsRefused(t *testing.T) {
 	s, ids := populated(t)
-	large := make([]byte, event.MaxPart+1)
+	large := make([]byte, event.MaxPartBytes+1)
 	a := &event.Accepted{ID: ids[0], Size: int64(len(large)), Content: large, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}}
 	for _, e := range []event.Event{a, &event.BodyPart{Content: large}} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
@@ -258,7 +257,7 @@ func TestDamagedRowsPanic(t *testing.T) {
 	s.Delete(keys.IDKey(keys.Message, ids[2]))
 	panics("birth", func() { Load(s, ids[2]) })
 	panics("record", func() { hold(2, &event.Removed{}) })
-	big := &event.Accepted{ID: ids[0], Envelope: mail.Envelope{Recipients: make([]mail.Recipient, roster.ChunkSize+1)}}
+	big := &event.Accepted{ID: ids[0], Envelope: mail.Envelope{Recipients: make([]mail.Recipient, recipientsPerChunk+1)}}
 	hold(0, big)
 	s.Delete(keys.NumberedKey(keys.Chunk, ids[0], 1))
 	panics("recipients", func() { hold(0, &event.Retried{}) })
@@ -271,7 +270,7 @@ func TestDamagedRowsPanic(t *testing.T) {
 		hold(3, &event.Accepted{ID: ids[3], Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}})
 	})
 	s.Set(keys.ShardKey(), []byte{0})
-	panics("shard", func() { Count(s) })
+	panics("shard", func() { ReadCounts(s) })
 }
 
 func TestNames(t *testing.T) {
@@ -283,7 +282,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("%v.OK() = %v, want true only for Applied and Duplicate", r, r.OK())
 		}
 	}
-	for p, want := range map[roster.Phase]string{roster.Pending: "pending", roster.Expanded: "expanded", 99: "phase 99"} {
+	for p, want := range map[Phase]string{Pending: "pending", Expanded: "expanded", 99: "phase 99"} {
 		if p.String() != want {
 			t.Errorf("Phase(%d).String() = %q, want %q", p, p, want)
 		}
@@ -325,7 +324,7 @@ func TestRowsAreFrozen(t *testing.T) {
 		a,
 		&event.Claimed{Number: 1, Recipients: []uint32{0, 1}, By: event.Process{Node: "n1", Boot: 7}},
 		&event.Deferred{Recipients: []uint32{0}, Attempt: attempt, Error: event.ErrorTimeout, Due: epoch.Add(time.Hour)},
-		&event.Doubted{Number: 1, Recipients: []uint32{1}, By: event.Process{Node: "n1", Boot: 7}},
+		&event.InDoubt{Number: 1, Recipients: []uint32{1}, By: event.Process{Node: "n1", Boot: 7}},
 		&event.Claimed{Number: 2, Recipients: []uint32{1}, By: event.Process{Node: "n2", Boot: 7}},
 		&event.Warned{Recipients: []uint32{0}, Step: 1},
 		&event.Held{By: "op", Why: "look"},

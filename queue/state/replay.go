@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"quorumta/queue/event"
-	"quorumta/queue/state/memory"
 )
 
 // MessageAt reconstructs a message's state at a past time by replaying its history. It returns false if the message
@@ -17,7 +16,7 @@ func MessageAt(history []Record, at time.Time) (*Message, bool) {
 	if !ok {
 		return nil, false
 	}
-	var rows memory.Rows
+	var rows MemoryRows
 	var a Applier
 	for i, r := range history {
 		if r.At.After(at) {

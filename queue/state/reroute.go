@@ -4,43 +4,42 @@ import (
 	"slices"
 
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 // A routing override is stored in the status row if it applies to the whole message, and otherwise in each recipient.
 
-// reroute applies a Rerouted event to the message or some of its recipients.
+// reroute applies a ReroutedRecipients event to the message or some of its recipients.
 func (d *draft) reroute(e *event.Rerouted) Result {
 	if len(e.Recipients) == 0 {
 		if d.st.reroutes > 0 {
 			d.st.reroutes++
-			d.st.roster.All(func(_ uint32, r *roster.Recipient) { r.Reroute = nil })
+			d.st.roster.All(func(_ uint32, r *Recipient) { r.Reroute = nil })
 		}
 		d.st.hosts = e.Hosts
 		return Applied
 	}
 	if shared := newReroute(d.st.hosts); shared != nil {
 		d.st.hosts = nil
-		d.st.roster.All(func(_ uint32, r *roster.Recipient) { r.Reroute = shared })
+		d.st.roster.All(func(_ uint32, r *Recipient) { r.Reroute = shared })
 	}
 	d.st.reroutes++
 	route := newReroute(e.Hosts)
-	return d.updateRecipients(e.Recipients, isQueued, func(_ uint32, r *roster.Recipient) { r.Reroute = route })
+	return d.updateRecipients(e.Recipients, isQueued, func(_ uint32, r *Recipient) { r.Reroute = route })
 }
 
 // newReroute returns the override for a list of hosts, or nil if it is empty.
-func newReroute(hosts []string) *roster.Reroute {
+func newReroute(hosts []string) *Reroute {
 	if len(hosts) == 0 {
 		return nil
 	}
-	return &roster.Reroute{Hosts: hosts}
+	return &Reroute{Hosts: hosts}
 }
 
 // HostsOf returns the routing override that applies to recipient n, or nil.
 func (m *Message) HostsOf(n uint32) []string { return hostsOf(&m.Recipients[n], m.Hosts) }
 
 // hostsOf returns a recipient's own override, or else shared.
-func hostsOf(r *roster.Recipient, shared []string) []string {
+func hostsOf(r *Recipient, shared []string) []string {
 	if r.Reroute != nil {
 		return r.Reroute.Hosts
 	}
@@ -48,7 +47,7 @@ func hostsOf(r *roster.Recipient, shared []string) []string {
 }
 
 // hasRoutesOf reports whether the recipients have the same routing overrides as in m, which was loaded earlier.
-func (s *status) hasRoutesOf(m *Message, recipients []uint32) bool {
+func (s *messageStatus) hasRoutesOf(m *Message, recipients []uint32) bool {
 	if s.reroutes == m.Reroutes {
 		return slices.Equal(s.hosts, m.Hosts)
 	}

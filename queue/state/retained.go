@@ -4,20 +4,20 @@ import (
 	"encoding/binary"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
 )
 
 // retainContent adds a completed message to the index of retained content or of failed mail, where Discarded finds it.
-func (ap *applier) retainContent(index byte, d *draft) {
+func (ap *entryApplier) retainContent(index byte, d *draft) {
 	ap.w.Insert(ap.key.Timed(index, d.at, d.id), d.st.retainedRow())
 	ap.shard.countKey(d.st.key, keyUseChange{retained: 1})
 }
 
 // retainedRow returns the message's value in the index of retained content or of failed mail.
-func (s *status) retainedRow() []byte {
+func (s *messageStatus) retainedRow() []byte {
 	row := binary.BigEndian.AppendUint32(nil, s.parts)
 	if s.key != 0 {
 		row = binary.BigEndian.AppendUint64(row, uint64(s.key))
@@ -26,14 +26,14 @@ func (s *status) retainedRow() []byte {
 }
 
 // deleteContent deletes all parts of a message's content.
-func (ap *applier) deleteContent(id mail.MessageID, parts uint32) {
+func (ap *entryApplier) deleteContent(id mail.MessageID, parts uint32) {
 	for n := range parts {
 		ap.w.Delete(ap.key.Numbered(keys.Content, id, n))
 	}
 }
 
 // discardRetained applies a Discarded event: it deletes the oldest retained content.
-func (ap *applier) discardRetained(e *event.Discarded) Result {
+func (ap *entryApplier) discardRetained(e *event.Discarded) Result {
 	first := []byte{keys.Retained}
 	if e.Failed {
 		if e.Before.UnixMilli() <= 0 { // the range would end before it begins
@@ -72,9 +72,9 @@ type RetainedContent struct {
 	Key encryption.KeyID
 }
 
-// EachRetained calls f for the retained content of messages that completed before a time, oldest first. The zero
+// eachRetained calls f for the retained content of messages that completed before a time, oldest first. The zero
 // time means no limit.
-func EachRetained(r Reader, before time.Time, f func(RetainedContent) bool) {
+func eachRetained(r Reader, before time.Time, f func(RetainedContent) bool) {
 	hi := []byte{keys.Retained + 1}
 	if !before.IsZero() {
 		hi = new(keys.Buffer).Retained(before, "")
@@ -82,7 +82,7 @@ func EachRetained(r Reader, before time.Time, f func(RetainedContent) bool) {
 	scanRetained(r, []byte{keys.Retained}, hi, f)
 }
 
-// EachRetainedAfter continues an unlimited EachRetained after the given element. The zero value starts at the beginning.
+// EachRetainedAfter continues an unlimited eachRetained after the given element. The zero value starts at the beginning.
 func EachRetainedAfter(r Reader, after RetainedContent, f func(RetainedContent) bool) {
 	scanRetained(r, keys.After(new(keys.Buffer).Retained(after.Ended, after.ID)), []byte{keys.Retained + 1}, f)
 }
@@ -102,7 +102,7 @@ func scanRetained(r Reader, lo, hi []byte, f func(RetainedContent) bool) {
 // HasRetained reports whether any message that completed before a time has retained content. The zero time means
 // no limit.
 func HasRetained(r Reader, before time.Time) (reached bool) {
-	EachRetained(r, before, func(RetainedContent) bool {
+	eachRetained(r, before, func(RetainedContent) bool {
 		reached = true
 		return false
 	})

@@ -4,16 +4,15 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
-	"quorumta/queue/state/roster"
 )
 
 // This file defines the stored rows, encoded with package codec. A field's number and type must never change.
 
-// shard is the row that holds shard-wide state.
-type shard struct {
+// shardRow is the row that holds shard-wide state.
+type shardRow struct {
 	counts Counts
 	// last is the newest time of any applied group.
 	last time.Time
@@ -37,10 +36,10 @@ type shard struct {
 }
 
 // suspends reports whether the current suspension applies to a message that is free in the given era.
-func (s *shard) suspends(free uint32) bool { return !s.suspension.At.IsZero() && free != s.era }
+func (s *shardRow) suspends(free uint32) bool { return !s.suspension.At.IsZero() && free != s.era }
 
 // describeShard encodes or decodes the shard's row.
-func describeShard(f *codec.Fields, s *shard) {
+func describeShard(f *codec.Fields, s *shardRow) {
 	f.Uint64(1, &s.counts.Messages)
 	f.Uint64(2, &s.counts.Held)
 	f.Uint64(3, &s.counts.InFlight)
@@ -69,8 +68,8 @@ func describeSuspension(f *codec.Fields, s *Suspension) {
 	f.Time(3, &s.Backup)
 }
 
-// status is the mutable state of a queued message. Every group about the message rewrites it.
-type status struct {
+// messageStatus is the mutable state of a queued message. Every group about the message rewrites it.
+type messageStatus struct {
 	// size and parts describe the content.
 	size  int64
 	parts uint32
@@ -82,7 +81,7 @@ type status struct {
 	heldReason string
 	hosts      []string
 	// roster holds the recipients, or loads them on demand.
-	roster roster.Roster
+	roster recipientList
 	// exemptEra is the era in which the message is exempt from suspension, or 0.
 	exemptEra uint32
 	// application and assigned are the applicationNumbers under which events are indexed, or 0: those of the API
@@ -97,14 +96,14 @@ type status struct {
 	totals  totalsLink
 	// keepFailed is set while the message is in the index of failed mail.
 	keepFailed bool
-	// reroutes counts the Rerouted events since the first one for single recipients.
+	// reroutes counts the ReroutedRecipients events since the first one for single recipients.
 	reroutes uint32
 	// heldSingly is set once a recipient has had a Hold. It spares other messages the search for one.
 	heldSingly bool
 }
 
 // describeStatus encodes or decodes a status row. Field 11 must not be reused, because old states contain it.
-func describeStatus(f *codec.Fields, s *status) {
+func describeStatus(f *codec.Fields, s *messageStatus) {
 	f.Int64(1, &s.size)
 	f.Uint32(2, &s.parts)
 	f.Uint32(3, &s.records)
@@ -134,11 +133,11 @@ func describeRecord(f *codec.Fields, r *Record) {
 	codec.Message(f, 3, &r.Event, event.Describe)
 }
 
-// records is the row of a completed message: its encoded history records, in order.
-type records struct{ rows [][]byte }
+// historyRow is the row of a completed message: its encoded history records, in order.
+type historyRow struct{ rows [][]byte }
 
-// describeRecords encodes or decodes a closed history.
-func describeRecords(f *codec.Fields, r *records) { codec.Strings(f, 1, &r.rows) }
+// describeHistoryRow encodes or decodes a closed history.
+func describeHistoryRow(f *codec.Fields, r *historyRow) { codec.Strings(f, 1, &r.rows) }
 
 // describeClaim encodes or decodes a row of the claims index.
 func describeClaim(f *codec.Fields, c *Claim) {
@@ -148,8 +147,8 @@ func describeClaim(f *codec.Fields, c *Claim) {
 	f.Uint32s(4, &c.Recipients)
 }
 
-// upload is the row of an unfinished upload.
-type upload struct {
+// uploadRow is the row of an unfinished upload.
+type uploadRow struct {
 	submitter event.Submitter
 	renewed   time.Time
 	size      uint64
@@ -160,7 +159,7 @@ type upload struct {
 }
 
 // describeUpload encodes or decodes an upload's row.
-func describeUpload(f *codec.Fields, u *upload) {
+func describeUpload(f *codec.Fields, u *uploadRow) {
 	codec.Message(f, 1, &u.submitter, event.DescribeSubmitter)
 	f.Time(2, &u.renewed)
 	f.Uint64(3, &u.size)
@@ -169,13 +168,13 @@ func describeUpload(f *codec.Fields, u *upload) {
 }
 
 // add records that part n, of the given size, is stored.
-func (u *upload) add(n uint32, size int) {
+func (u *uploadRow) add(n uint32, size int) {
 	u.have = u.have.with(n)
 	u.size += uint64(size)
 }
 
 // complete reports whether exactly the parts 0 to count-1 are stored, with the given total size.
-func (u *upload) complete(count uint32, size int64) bool {
+func (u *uploadRow) complete(count uint32, size int64) bool {
 	var recorded, next uint32
 	u.have.each(func(n uint32) {
 		recorded++
@@ -198,12 +197,12 @@ func readRow[T any](r Reader, key []byte, describe func(*codec.Fields, *T)) (*T,
 // decodeRow decodes a row. It panics if the row is corrupt.
 func decodeRow[T any](key, row []byte, describe func(*codec.Fields, *T)) T {
 	var v T
-	mustRead(key, codec.Decode(row, &v, describe))
+	panicIfCorrupt(key, codec.Decode(row, &v, describe))
 	return v
 }
 
-// mustRead panics if decoding the row with the given key failed.
-func mustRead(key []byte, err error) {
+// panicIfCorrupt panics if decoding the row with the given key failed.
+func panicIfCorrupt(key []byte, err error) {
 	if err != nil {
 		panic(fmt.Sprintf("internal error: row %q of the queue's database cannot be read: %v", key, err))
 	}

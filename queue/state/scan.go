@@ -5,15 +5,14 @@ import (
 	"math"
 
 	"quorumta/mail"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // This file reads many queued messages. A range scan costs far less per row than a lookup.
 
-// scanBatch is the number of messages whose rows EachMessage reads together.
-const scanBatch = 128
+// scanBatchSize is the number of messages whose rows EachMessage reads together.
+const scanBatchSize = 128
 
 // messageRows holds the encoded status and Accepted record of a queued message.
 type messageRows struct {
@@ -28,7 +27,7 @@ func EachMessage(r Reader, above mail.MessageID, f func(*Message) bool) {
 }
 
 // partSize is the number of recipients that EachMessagePart holds in memory.
-const partSize = 4 * roster.SectionSize
+const partSize = 4 * recipientsPerSection
 
 // EachMessagePart is like EachMessage, but passes a large message in consecutive parts, each with some of its recipients,
 // and sets last for the final one. Recipient numbers do not apply to a part, and it counts as held if its own recipients are.
@@ -40,13 +39,13 @@ func EachMessagePart(r Reader, above mail.MessageID, f func(part *Message, last 
 func eachPart(r Reader, above mail.MessageID, size uint32, f func(part *Message, last bool) bool) {
 	s := readShard(r)
 	timeline := TimelineOf(r)
-	batch := make([]messageRows, 0, scanBatch)
+	batch := make([]messageRows, 0, scanBatchSize)
 	for {
 		batch = readBatch(r, above, batch[:0])
 		for _, rows := range batch {
 			st := decodeRow([]byte(rows.id), rows.status, describeStatus)
 			accepted := decodeAccepted(rows.id, rows.accepted)
-			st.roster.Bind(rows.id, roster.Source{Rows: r, In: new(codec.Fields)})
+			st.roster.Bind(rows.id, rowSource{Rows: r, In: new(codec.Fields)})
 			for first, last := uint32(0), false; !last; first += size {
 				m := assemblePart(&st, &accepted, first, size).message(&s)
 				timeline.convertMessage(m)
@@ -56,14 +55,14 @@ func eachPart(r Reader, above mail.MessageID, size uint32, f func(part *Message,
 				}
 			}
 		}
-		if len(batch) < scanBatch {
+		if len(batch) < scanBatchSize {
 			return
 		}
-		above = batch[scanBatch-1].id
+		above = batch[scanBatchSize-1].id
 	}
 }
 
-// readBatch fills the empty batch with the rows of up to scanBatch messages that follow above.
+// readBatch fills the empty batch with the rows of up to scanBatchSize messages that follow above.
 func readBatch(r Reader, above mail.MessageID, batch []messageRows) []messageRows {
 	lo := []byte{keys.Status}
 	if above != "" {
@@ -71,7 +70,7 @@ func readBatch(r Reader, above mail.MessageID, batch []messageRows) []messageRow
 	}
 	r.Scan(lo, []byte{keys.Status + 1}, func(k, row []byte) bool {
 		batch = append(batch, messageRows{id: mail.MessageID(k[1:]), status: bytes.Clone(row)})
-		return len(batch) < scanBatch
+		return len(batch) < scanBatchSize
 	})
 	id := func(i int) mail.MessageID { return batch[i].id }
 	joinRows(r, keys.Message, len(batch), id, func(i int, _, row []byte) { batch[i].accepted = bytes.Clone(row) })

@@ -7,7 +7,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 // checkScans compares the bulk readers with Load and History, and sends the messages through their wire form.
@@ -52,7 +51,7 @@ func TestPartsAddUpToMessage(t *testing.T) {
 			&event.Claimed{Number: 1, Recipients: []uint32{uint32(count - 1)}},
 		}
 		Apply(s, s, 1, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: epoch, Events: events}}})
-		var got []roster.Recipient
+		var got []Recipient
 		EachMessagePart(s, "", func(part *Message, last bool) bool {
 			got = append(got, part.Recipients...)
 			if len(part.Recipients) > partSize || last != (len(got) == count) {

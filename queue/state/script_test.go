@@ -132,7 +132,7 @@ func (s *script) apply(line string) string {
 	changed := false
 	for _, r := range Apply(s.store, s.store, s.index, term, reencode(s.t, entry)) {
 		out = append(out, r.String())
-		changed = changed || r == Applied || r == Repeated
+		changed = changed || r == Applied || r == Resubmitted
 	}
 	if !changed && !s.store.equal(before) {
 		s.t.Errorf("%s: a rejected group changed the state", line)
@@ -175,14 +175,14 @@ func (s *script) duration(text string) time.Duration {
 func (s *script) event(id mail.MessageID, words []string) event.Event {
 	e, ok := map[string]event.Event{
 		"part": &event.BodyPart{}, "accepted": &event.Accepted{ID: id}, "abandoned": &event.Abandoned{},
-		"claimed": &event.Claimed{}, "returned": &event.Returned{}, "doubted": &event.Doubted{},
+		"claimed": &event.Claimed{}, "returned": &event.Returned{}, "doubted": &event.InDoubt{},
 		"delivered": &event.Delivered{}, "deferred": &event.Deferred{}, "failed": &event.Failed{},
 		"expired": &event.Expired{}, "warned": &event.Warned{}, "expanded": &event.Expanded{},
 		"held": &event.Held{}, "released": &event.Released{}, "removed": &event.Removed{},
 		"rerouted": &event.Rerouted{}, "bounced": &event.Bounced{}, "pruned": &event.Pruned{},
 		"swept": &event.Swept{}, "retried": &event.Retried{}, "renewed": &event.Renewed{},
 		"suspended": &event.Suspended{}, "resumed": &event.Resumed{},
-		"edited": &event.Edited{}, "noted": &event.Noted{}, "unnoted": &event.Unnoted{},
+		"edited": &event.Edited{}, "noted": &event.EntrySet{}, "unnoted": &event.EntryDeleted{},
 		"bounce": &event.BounceReceived{}, "complaint": &event.ComplaintReceived{}, "discarded": &event.Discarded{},
 	}[words[0]]
 	if !ok {
@@ -272,7 +272,7 @@ func (s *script) setValue(f reflect.Value, value string) {
 		*x = event.Submitter{Process: event.Process{Node: value, Boot: 1}, Seq: 1}
 	case *[]byte:
 		*x = []byte(value)
-	case *event.Key:
+	case *event.DedupKey:
 		copy(x[:], value)
 	case *event.Digest:
 		copy(x.Sum[:], value)

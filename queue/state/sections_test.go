@@ -5,7 +5,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 // A claim that spans sections loses only the recipients that get a result, whether or not their section was
@@ -20,10 +19,10 @@ func TestClaimsSpanSections(t *testing.T) {
 		}
 		checkInvariants(t, s)
 	}
-	apply(&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2*roster.SectionSize)}})
-	into := make([]event.Child, roster.SectionSize+1)
+	apply(&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2*recipientsPerSection)}})
+	into := make([]event.Child, recipientsPerSection+1)
 	apply(&event.Expanded{Recipient: 0, Into: into}) // 769 recipients: one more section, plus one
-	all := make([]uint32, 3*roster.SectionSize)
+	all := make([]uint32, 3*recipientsPerSection)
 	for i := range all {
 		all[i] = uint32(i + 1)
 	}

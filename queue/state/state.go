@@ -5,7 +5,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 // Reader reads a shard's state. A value from Get may be retained but not modified. Scan's key and value are
@@ -29,8 +28,8 @@ type Writer interface {
 type Message struct {
 	Accepted event.Accepted `json:"Accepted"`
 	// At is when it was accepted.
-	At         time.Time          `json:"At"`
-	Recipients []roster.Recipient `json:"Recipients"`
+	At         time.Time   `json:"At"`
+	Recipients []Recipient `json:"Recipients"`
 	// Attempts is the number of claims so far. The next one has Number Attempts+1.
 	Attempts uint32 `json:"Attempts"`
 	// Held is true if no recipient is tried until the message is released. It is false if only some of the

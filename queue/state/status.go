@@ -4,9 +4,8 @@ import (
 	"time"
 
 	"quorumta/mail"
-	"quorumta/queue/event/codec"
+	"quorumta/queue/codec"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // Claimable holds what the leader needs to know to claim recipients of a message.
@@ -25,7 +24,7 @@ func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable,
 		return Claimable{}, false
 	}
 	for _, n := range recipients {
-		if p, ok := st.roster.At(n); !ok || p.Phase != roster.Pending {
+		if p, ok := st.roster.At(n); !ok || p.Phase != Pending {
 			return Claimable{}, false
 		}
 	}
@@ -36,7 +35,7 @@ func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable,
 // IsUnchanged reports whether a message that was loaded earlier is still up to date for delivery to the given
 // recipients. It reads only their rows.
 func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
-	return compareRecipients(r, m, recipients, func(n uint32, p *roster.Recipient, due time.Time) bool {
+	return compareRecipients(r, m, recipients, func(n uint32, p *Recipient, due time.Time) bool {
 		old := &m.Recipients[n]
 		return p.Phase == old.Phase && p.Attempt == old.Attempt && due.Equal(old.Due)
 	})
@@ -45,8 +44,8 @@ func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
 // DueAmong returns those of the recipients that are pending and due at now. current is like the result of IsUnchanged,
 // but ignores their Phase, Attempt and Due, which change when an attempt returns them without a result.
 func DueAmong(r Reader, m *Message, recipients []uint32, now time.Time) (list []uint32, current bool) {
-	current = compareRecipients(r, m, recipients, func(n uint32, p *roster.Recipient, due time.Time) bool {
-		if p.Phase == roster.Pending && !due.After(now) {
+	current = compareRecipients(r, m, recipients, func(n uint32, p *Recipient, due time.Time) bool {
+		if p.Phase == Pending && !due.After(now) {
 			list = append(list, n)
 		}
 		return true
@@ -56,7 +55,7 @@ func DueAmong(r Reader, m *Message, recipients []uint32, now time.Time) (list []
 
 // compareRecipients reports whether m has the stored holds and routes and the stored failures of the recipients, and
 // whether matches accepts each stored recipient and its due time.
-func compareRecipients(r Reader, m *Message, recipients []uint32, matches func(n uint32, p *roster.Recipient, due time.Time) bool) bool {
+func compareRecipients(r Reader, m *Message, recipients []uint32, matches func(n uint32, p *Recipient, due time.Time) bool) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
 	if !ok || !st.matchesHeld(m.Held) || s.suspends(st.exemptEra) != m.Suspended {
 		return false
@@ -85,8 +84,8 @@ func IsDeliverable(r Reader, m *Message, recipients []uint32) bool {
 	return ok && !st.held && !s.suspends(st.exemptEra) && st.hasRoutesOf(m, recipients)
 }
 
-// Rerouted returns those of the recipients that have been rerouted since the message was loaded, if it is still queued.
-func Rerouted(r Reader, m *Message, recipients []uint32) (rerouted []uint32) {
+// ReroutedRecipients returns those of the recipients that have been rerouted since the message was loaded, if it is still queued.
+func ReroutedRecipients(r Reader, m *Message, recipients []uint32) (rerouted []uint32) {
 	st, _, ok := loadStatus(r, m.Accepted.ID)
 	for i, n := range recipients {
 		if ok && !st.hasRoutesOf(m, recipients[i:i+1]) {
@@ -97,7 +96,7 @@ func Rerouted(r Reader, m *Message, recipients []uint32) (rerouted []uint32) {
 }
 
 // PhaseOf returns the phase of recipient n of a queued message.
-func PhaseOf(r Reader, id mail.MessageID, n uint32) (roster.Phase, bool) {
+func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
 	st, _, ok := loadStatus(r, id)
 	if !ok {
 		return 0, false
@@ -113,7 +112,7 @@ func PhaseOf(r Reader, id mail.MessageID, n uint32) (roster.Phase, bool) {
 const maxDecodedTwice = 2 << 10
 
 // loadStatus returns a queued message's status and the shard's row. Recipient rows are read on demand.
-func loadStatus(r Reader, id mail.MessageID) (*status, *shard, bool) {
+func loadStatus(r Reader, id mail.MessageID) (*messageStatus, *shardRow, bool) {
 	key := keys.IDKey(keys.Status, id)
 	rows := readRows(r, key, keys.ShardKey())
 	if rows[0] == nil {
@@ -124,27 +123,27 @@ func loadStatus(r Reader, id mail.MessageID) (*status, *shard, bool) {
 		return loadStatus(struct{ Reader }{r}, id)
 	}
 	in := new(codec.Fields)
-	st := new(status) // decodeRow would allocate it twice
-	mustRead(key, codec.Get(in, rows[0], st, describeStatus))
+	st := new(messageStatus) // decodeRow would allocate it twice
+	panicIfCorrupt(key, codec.Get(in, rows[0], st, describeStatus))
 	if cached && st.roster.Chunked() { // the other rows must come from the same snapshot
 		return loadStatus(struct{ Reader }{r}, id)
 	}
-	st.roster.Bind(id, roster.Source{Rows: r, In: in})
+	st.roster.Bind(id, rowSource{Rows: r, In: in})
 	return st, decodeShard(r, rows[1]), true
 }
 
 // decodeShard returns the decoded form of the shard's row, which is shared and must not be modified. The row
 // changes once per entry, but is read several times for each message.
-func decodeShard(r Reader, row []byte) *shard {
+func decodeShard(r Reader, row []byte) *shardRow {
 	key := keys.ShardKey()
 	cache, cached := r.(RowCache)
 	if cached {
-		if s, ok := cache.Noted(key, row).(*shard); ok {
+		if s, ok := cache.Noted(key, row).(*shardRow); ok {
 			return s
 		}
 	}
-	s := new(shard)
-	mustRead(key, codec.Decode(row, s, describeShard))
+	s := new(shardRow)
+	panicIfCorrupt(key, codec.Decode(row, s, describeShard))
 	if cached {
 		cache.Note(key, row, s)
 	}

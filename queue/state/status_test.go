@@ -5,7 +5,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 // counting is a store whose rows are all cached. It counts uncached reads, each of which would open a snapshot
@@ -45,7 +44,7 @@ func TestSmallMessagesAreServedFromCache(t *testing.T) {
 		memory := &counting{mapStore: s}
 		free, ok := LoadClaimable(memory, id, []uint32{0})
 		phase, open := PhaseOf(memory, id, 0)
-		if !ok || free.More != (recipients > 1) || !open || phase != roster.Pending || !IsUnchanged(memory, m, []uint32{0}) {
+		if !ok || free.More != (recipients > 1) || !open || phase != Pending || !IsUnchanged(memory, m, []uint32{0}) {
 			t.Errorf("%d recipients: LoadClaimable() = %+v, %v, PhaseOf() = %v, %v, want a claimable, pending and unchanged recipient", recipients, free, ok, phase, open)
 		}
 		if (memory.read > 0) != read {

@@ -8,7 +8,7 @@ import (
 
 // suspend suspends all queued messages by starting a new era. It writes only the shard's row, because each era
 // has its own due index.
-func (ap *applier) suspend(e *event.Suspended, at time.Time) Result {
+func (ap *entryApplier) suspend(e *event.Suspended, at time.Time) Result {
 	ap.shard.suspension = Suspension{At: at, By: e.By, Backup: e.Backup}
 	ap.shard.era++
 	ap.shard.counts.Free = 0
@@ -17,7 +17,7 @@ func (ap *applier) suspend(e *event.Suspended, at time.Time) Result {
 }
 
 // resume ends the suspension of the shard.
-func (ap *applier) resume() Result {
+func (ap *entryApplier) resume() Result {
 	if !ap.shard.suspends(0) {
 		return Stale
 	}
@@ -25,8 +25,8 @@ func (ap *applier) resume() Result {
 	return Applied
 }
 
-// Suspended returns the shard's suspension and whether it is in effect.
-func Suspended(r Reader) (Suspension, bool) {
+// ReadSuspension returns the shard's suspension and whether it is in effect.
+func ReadSuspension(r Reader) (Suspension, bool) {
 	s := readShard(r)
 	s.suspension.At = TimelineOf(r).Wall(s.suspension.At)
 	return s.suspension, s.suspends(0)
@@ -43,7 +43,7 @@ func CountHeld(r Reader) (held, suspended uint64) {
 }
 
 // activeEras returns the eras whose due indexes are currently eligible for delivery.
-func (s *shard) activeEras() []uint32 {
+func (s *shardRow) activeEras() []uint32 {
 	if s.suspends(0) {
 		return []uint32{s.era}
 	}

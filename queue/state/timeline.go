@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"quorumta/queue/event"
-	"quorumta/queue/state/roster"
 )
 
 const (
@@ -74,9 +73,9 @@ func TimelineOf(r Reader) Timeline {
 	return Timeline{}
 }
 
-// Raw returns a Reader through which timestamps are read as they are stored. Code that uses
+// WithRawTimestamps returns a Reader through which timestamps are read as they are stored. Code that uses
 // timestamps as positions in the log needs it.
-func Raw(r Reader) Reader { return struct{ Reader }{r} }
+func WithRawTimestamps(r Reader) Reader { return struct{ Reader }{r} }
 
 // Correct returns the timeline with a new correction: the shard's newest timestamp is last, but
 // the time is only now.
@@ -173,15 +172,15 @@ func (t Timeline) dueStampUp(wall time.Time) time.Time {
 // recipientDue converts a recipient's due time. The release time that the sender chose is always
 // stored as wall-clock time, so that no correction can move it.
 func (t Timeline) recipientDue(due time.Time, a *event.Accepted) time.Time {
-	if isRelease(due, a) {
+	if isReleaseTime(due, a) {
 		return due
 	}
 	return t.dueWall(due)
 }
 
-// isRelease reports whether a due time is the release time that the sender chose. The due time of
+// isReleaseTime reports whether a due time is the release time that the sender chose. The due time of
 // a generated message comes from the shard's own clock.
-func isRelease(due time.Time, a *event.Accepted) bool { return a.Cause == "" && due.Equal(a.Due) }
+func isReleaseTime(due time.Time, a *event.Accepted) bool { return a.Cause == "" && due.Equal(a.Due) }
 
 // convertMessage converts the times of a message in place.
 func (t Timeline) convertMessage(m *Message) {
@@ -195,7 +194,7 @@ func (t Timeline) convertMessage(m *Message) {
 }
 
 // convertRecipient converts the times of a recipient of message a in place.
-func (t Timeline) convertRecipient(r *roster.Recipient, a *event.Accepted) {
+func (t Timeline) convertRecipient(r *Recipient, a *event.Accepted) {
 	r.Due = t.recipientDue(r.Due, a)
 	r.FirstFailed = t.Wall(r.FirstFailed)
 	r.LastFailed = t.Wall(r.LastFailed)
@@ -270,7 +269,7 @@ func (t Timeline) Records(list []Record) []Record {
 
 // Note returns a stored note with wall-clock times. A note that was written by a clock that was
 // ahead keeps its TTL, counted from the correction.
-func (t Timeline) Note(n Note) Note {
+func (t Timeline) Note(n Entry) Entry {
 	stamp := n.At
 	n.At = t.Wall(stamp)
 	wrongClock := !t.Stamp(n.At).Equal(stamp)
@@ -292,7 +291,7 @@ func convertDue(e event.Event, convert func(time.Time) time.Time) event.Event {
 		c := *original
 		e = &c
 		due = &c.Due
-	case *event.Doubted:
+	case *event.InDoubt:
 		c := *original
 		e = &c
 		due = &c.Due

@@ -78,7 +78,7 @@ func TestTimelineKeepsTheTTLOfNotes(t *testing.T) {
 		"without an end":       {wrong, time.Time{}, time.Time{}},
 		"after the correction": {timeline.Stamp(later), later.Add(24 * time.Hour), later.Add(24 * time.Hour)},
 	} {
-		if n := timeline.Note(Note{At: c.at, Until: c.until}); !n.Until.Equal(c.want) || n.At.After(later) {
+		if n := timeline.Note(Entry{At: c.at, Until: c.until}); !n.Until.Equal(c.want) || n.At.After(later) {
 			t.Errorf("%s: written at %v, ends at %v, want %v", name, n.At, n.Until, c.want)
 		}
 	}

@@ -3,11 +3,11 @@ package state
 import (
 	"time"
 
-	"quorumta/internal/system/totals"
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/totals"
 )
 
 // A shard keeps daily totals from the first entry that has Entry.Wall. They are sums of Changes.
@@ -66,16 +66,16 @@ func describeTotalsLink(f *codec.Fields, l *totalsLink) {
 	f.Time(3, &l.released)
 }
 
-// openTotals is the row that an entry is changing. Consecutive groups usually share it, and then it is read and
+// currentTotals is the row that an entry is changing. Consecutive groups usually share it, and then it is read and
 // written once.
-type openTotals struct {
+type currentTotals struct {
 	id  totalsID
 	row totalsRow
 }
 
 // updateTotals adds a draft's changes to those of the entry and to the daily totals. It must be called before the
 // status is written.
-func (ap *applier) updateTotals(d *draft) {
+func (ap *entryApplier) updateTotals(d *draft) {
 	ap.changes = append(ap.changes, d.changes...)
 	own, copies := sumChanges(d.changes)
 	now := timeOrDefault(ap.wall, d.at)
@@ -102,7 +102,7 @@ func (ap *applier) updateTotals(d *draft) {
 }
 
 // recoverTotalsLink returns the link that a completed message had, or the zero value if it was not counted.
-func (ap *applier) recoverTotalsLink(a *event.Accepted, at time.Time) totalsLink {
+func (ap *entryApplier) recoverTotalsLink(a *event.Accepted, at time.Time) totalsLink {
 	first := ap.shard.totals.First
 	if first.IsZero() || at.Before(first.Truncate(time.Second)) {
 		return totalsLink{}
@@ -113,7 +113,7 @@ func (ap *applier) recoverTotalsLink(a *event.Accepted, at time.Time) totalsLink
 	}
 	name := a.Originator().String()
 	for _, name := range []string{name, totals.OverflowName(name)} {
-		link.totalsID = totalsID{keys.DayOf(at), applicationNumber(name)}
+		link.totalsID = totalsID{keys.DayOf(at), applicationHash(name)}
 		if ap.loadTotals(link.totalsID) {
 			return link
 		}
@@ -122,14 +122,14 @@ func (ap *applier) recoverTotalsLink(a *event.Accepted, at time.Time) totalsLink
 }
 
 // assignTotals returns the row that counts an application's mail of a day, and creates it if necessary.
-func (ap *applier) assignTotals(day uint32, application mail.Application) totalsID {
+func (ap *entryApplier) assignTotals(day uint32, application mail.Application) totalsID {
 	name := application.String()
-	own := totalsID{day, applicationNumber(name)}
+	own := totalsID{day, applicationHash(name)}
 	if ap.loadTotals(own) {
 		return own
 	}
 	if application != mail.RelayApplication() {
-		overflow := totalsID{day, applicationNumber(totals.OverflowName(name))}
+		overflow := totalsID{day, applicationHash(totals.OverflowName(name))}
 		if !ap.loadTotals(overflow) {
 			ap.createTotals(overflow, totals.OverflowName(name))
 		}
@@ -143,7 +143,7 @@ func (ap *applier) assignTotals(day uint32, application mail.Application) totals
 }
 
 // loadTotals makes a row the open one. It returns false if the row does not exist or has expired.
-func (ap *applier) loadTotals(id totalsID) bool {
+func (ap *entryApplier) loadTotals(id totalsID) bool {
 	if ap.totals.id == id {
 		return true
 	}
@@ -152,28 +152,28 @@ func (ap *applier) loadTotals(id totalsID) bool {
 	stored, ok := ap.r.Get(key)
 	if ok {
 		ap.totals.id = id
-		mustRead(key, codec.Get(&ap.in, stored, &ap.totals.row, describeTotalsRow))
+		panicIfCorrupt(key, codec.Get(&ap.in, stored, &ap.totals.row, describeTotalsRow))
 	}
 	return ok
 }
 
 // createTotals makes a new row the open one.
-func (ap *applier) createTotals(id totalsID, name string) {
+func (ap *entryApplier) createTotals(id totalsID, name string) {
 	ap.flushTotals()
 	ap.totals.id = id
 	ap.totals.row.Row = totals.Row{Day: id.day, Application: name}
 }
 
 // flushTotals writes and closes the open row, if there is one.
-func (ap *applier) flushTotals() {
+func (ap *entryApplier) flushTotals() {
 	if id := ap.totals.id; id != (totalsID{}) {
 		ap.w.Set(ap.key.Totals(id.day, id.application), codec.Put(&ap.out, &ap.totals.row, describeTotalsRow))
-		ap.totals = openTotals{}
+		ap.totals = currentTotals{}
 	}
 }
 
 // finishTotals ends an entry that has taken effect. previous is the shard's newest timestamp before that entry.
-func (ap *applier) finishTotals(previous time.Time) {
+func (ap *entryApplier) finishTotals(previous time.Time) {
 	ap.flushTotals()
 	if ap.wall.IsZero() {
 		return
@@ -187,7 +187,7 @@ func (ap *applier) finishTotals(previous time.Time) {
 
 // pruneTotals deletes the expired totals. It is part of pruning the history, which a leader does only while its clock
 // is trusted.
-func (ap *applier) pruneTotals() {
+func (ap *entryApplier) pruneTotals() {
 	if ap.wall.IsZero() {
 		return
 	}

@@ -9,12 +9,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"quorumta/internal/system/totals"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/recent"
-	"quorumta/queue/state/roster"
+	"quorumta/queue/state/rowcache"
+	"quorumta/queue/totals"
 )
 
 var march = time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
@@ -134,13 +133,13 @@ func TestTotalsOfRandomHistories(t *testing.T) {
 		var queued int64
 		EachQueued(h.s, "", func(id mail.MessageID) bool {
 			m, _ := Load(h.s, id)
-			queued += int64(len(slices.DeleteFunc(m.Recipients, func(r roster.Recipient) bool { return !r.Phase.IsQueued() })))
+			queued += int64(len(slices.DeleteFunc(m.Recipients, func(r Recipient) bool { return !r.Phase.IsQueued() })))
 			return true
 		})
 		if c := SumTotals(h.s, 1, totals.Query{Month: march}).Own.Days[0]; c.Accepted != c.Delivered+c.Failed+c.Removed+queued {
 			t.Fatalf("totals = %+v with %d queued recipients", c, queued)
 		}
-		if other, _ := replay(t, steps, &recent.Rows{}); !h.s.equal(other) {
+		if other, _ := replay(t, steps, &rowcache.Rows{}); !h.s.equal(other) {
 			t.Fatal("two members differ")
 		}
 	})
@@ -182,7 +181,7 @@ func TestTotalsExpireAfter13Months(t *testing.T) {
 	stuck := c.accept("shop", 1)
 	pruneAt := func(at time.Time) {
 		c.now = at.Add(-48 * time.Hour)
-		day := closedDay(c.accept("shop", 1, &event.Removed{}), LastTime(c.s))
+		day := completionDay(c.accept("shop", 1, &event.Removed{}), LastTimestamp(c.s))
 		c.now = at
 		c.expect(Applied, "", &event.Pruned{Day: day})
 	}
@@ -238,11 +237,11 @@ func TestTotalsAreBoundedAndCopied(t *testing.T) {
 	c.now = march.AddDate(0, 0, 2)
 	c.expect(Applied, "", &event.Pruned{Day: keys.DayOf(march)})
 	c.expect(Stale, "", &event.TotalsArchived{Version: outdated[0].Version})
-	if Empty(c.s) {
+	if IsEmpty(c.s) {
 		t.Error("the shard can be deleted before its totals are archived")
 	}
 	c.expect(Applied, "", &event.TotalsArchived{Version: current[0].Version})
-	if !Empty(c.s) {
+	if !IsEmpty(c.s) {
 		t.Error("the shard cannot be deleted although its totals are archived")
 	}
 }

@@ -4,13 +4,13 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"quorumta/internal/system/totals"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/totals"
 )
 
-// maxCopiedRows keeps a TotalsCopied event smaller than event.MaxPart.
+// maxCopiedRows keeps a TotalsCopied event smaller than event.MaxPartBytes.
 const maxCopiedRows = 500
 
 // CopyTotals returns the event that copies the shard's own totals from a cursor, which is nil at first, and the cursor
@@ -41,12 +41,12 @@ func CopyTotals(r Reader, shard uint16, cursor []byte) (e *event.TotalsCopied, n
 }
 
 // storeCopiedTotals applies a TotalsCopied event.
-func (ap *applier) storeCopiedTotals(e *event.TotalsCopied) Result {
+func (ap *entryApplier) storeCopiedTotals(e *event.TotalsCopied) Result {
 	if e.Origin == 0 {
 		return Malformed
 	}
 	for _, row := range e.Rows {
-		key := binary.BigEndian.AppendUint64(ap.key.Totals(row.Day, applicationNumber(row.Application)), e.Origin)
+		key := binary.BigEndian.AppendUint64(ap.key.Totals(row.Day, applicationHash(row.Application)), e.Origin)
 		if stored, ok := readRow(ap.r, key, describeTotalsRow); !ok || stored.version <= e.Version {
 			ap.w.Set(key, codec.Put(&ap.out, &totalsRow{Row: row, origin: e.Origin, version: e.Version}, describeTotalsRow))
 		}
@@ -58,7 +58,7 @@ func (ap *applier) storeCopiedTotals(e *event.TotalsCopied) Result {
 }
 
 // markTotalsArchived applies a TotalsArchived event.
-func (ap *applier) markTotalsArchived(e *event.TotalsArchived) Result {
+func (ap *entryApplier) markTotalsArchived(e *event.TotalsArchived) Result {
 	if e.Version != ap.shard.totals.Version {
 		return Stale
 	}

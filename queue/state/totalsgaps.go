@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/totals"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/totals"
 )
 
 // AddTotalsGap records that the daily totals of a restored or recovered shard may lack mail. Call it before the shard

@@ -3,7 +3,6 @@ package state
 import (
 	"quorumta/mail"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // Traits are rare properties of a queued message that its status row reveals.
@@ -31,13 +30,13 @@ func EachQueuedWith(r Reader, lo, hi mail.MessageID, needs Traits, f func(id mai
 }
 
 // possibleTraits returns the traits that the row does not rule out, apart from a suspension.
-func (st *status) possibleTraits() Traits {
+func (st *messageStatus) possibleTraits() Traits {
 	if st.roster.Chunked() { // the recipients are in other rows
 		return Traits{Held: true, Doubted: true}
 	}
 	has := Traits{Held: st.held}
-	st.roster.All(func(_ uint32, p *roster.Recipient) {
-		has.Held = has.Held || p.Phase == roster.Held
+	st.roster.All(func(_ uint32, p *Recipient) {
+		has.Held = has.Held || p.Phase == Held
 		has.Doubted = has.Doubted || p.Doubts > 0
 	})
 	return has

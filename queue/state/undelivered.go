@@ -4,12 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/roster"
 )
 
 // Undelivered is a queued or completed message with failed recipients about whom its sender has not been told.
@@ -52,16 +51,16 @@ func describeUndelivered(f *codec.Fields, u *Undelivered) {
 	f.Time(10, &u.indexedAt) // format version 13
 }
 
-// OwedBounce is a bounce of an undelivered message that has not reached the sender.
-type OwedBounce struct {
+// PendingBounce is a bounce of an undelivered message that has not reached the sender.
+type PendingBounce struct {
 	ID mail.MessageID
 	// Recipients are the failed recipients that it reports, except those that have been resent.
 	Recipients []uint32
 	Failed     bool
 }
 
-// describeOwedBounce encodes or decodes the row of an owed bounce.
-func describeOwedBounce(f *codec.Fields, b *OwedBounce) {
+// describePendingBounce encodes or decodes the row of an owed bounce.
+func describePendingBounce(f *codec.Fields, b *PendingBounce) {
 	f.Uint32s(1, &b.Recipients)
 	f.Bool(2, &b.Failed)
 }
@@ -109,11 +108,11 @@ func EachUndelivered(r Reader, above mail.MessageID, f func(Undelivered) bool) {
 	})
 }
 
-// OwedBounces returns the bounces for which a message is retained.
-func OwedBounces(r Reader, id mail.MessageID) []OwedBounce {
-	var list []OwedBounce
+// PendingBounces returns the bounces for which a message is retained.
+func PendingBounces(r Reader, id mail.MessageID) []PendingBounce {
+	var list []PendingBounce
 	r.Scan(keys.OwedKey(id, ""), keys.OwedKey(id, "~"), func(k, row []byte) bool {
-		b := decodeRow(k, row, describeOwedBounce)
+		b := decodeRow(k, row, describePendingBounce)
 		b.ID = mail.MessageID(k[1+keys.IDLength:])
 		list = append(list, b)
 		return true
@@ -121,14 +120,14 @@ func OwedBounces(r Reader, id mail.MessageID) []OwedBounce {
 	return list
 }
 
-// eachStored calls f once for each completed message that still has content, for whichever reason.
-func eachStored(r Reader, f func(RetainedContent) bool) {
+// eachStoredContent calls f once for each completed message that still has content, for whichever reason.
+func eachStoredContent(r Reader, f func(RetainedContent) bool) {
 	more := true
 	visit := func(k RetainedContent) bool {
 		more = more && f(k)
 		return more
 	}
-	EachRetained(r, time.Time{}, visit)
+	eachRetained(r, time.Time{}, visit)
 	eachCompletedFailure(r, visit)
 	if !more {
 		return
@@ -140,12 +139,12 @@ func eachStored(r Reader, f func(RetainedContent) bool) {
 
 // noteFailure remembers the recipients that a failure event is about to complete, if it retains the message.
 func (d *draft) noteFailure(e event.Event) {
-	if notice, _ := event.NoticeOf(e); !notice.Retain {
+	if notice, _ := event.BounceLinkOf(e); !notice.Retain {
 		return
 	}
 	add := func(list []uint32, attempt uint32) {
 		for _, n := range list {
-			if r, ok := d.st.roster.At(n); ok && inAttempt(attempt)(r) {
+			if r, ok := d.st.roster.At(n); ok && inAttemptPredicate(attempt)(r) {
 				d.failed = append(d.failed, n)
 			}
 		}
@@ -157,7 +156,7 @@ func (d *draft) noteFailure(e event.Event) {
 		add(e.Recipients, e.Attempt.Number)
 	case *event.Bounced:
 		selected := indexSet(e.Recipients)
-		d.st.roster.All(func(n uint32, r *roster.Recipient) {
+		d.st.roster.All(func(n uint32, r *Recipient) {
 			if r.Phase.IsQueued() && (len(selected) == 0 || selected[n]) {
 				d.failed = append(d.failed, n)
 			}
@@ -167,7 +166,7 @@ func (d *draft) noteFailure(e event.Event) {
 
 // retainForBounces records that the draft's message is retained until the new bounces have reached its sender.
 // Mail with the null sender has nobody to tell, and is not retained.
-func (ap *applier) retainForBounces(d *draft, bounces []*draft) {
+func (ap *entryApplier) retainForBounces(d *draft, bounces []*draft) {
 	if len(d.failed) == 0 || len(bounces) == 0 {
 		return
 	}
@@ -184,7 +183,7 @@ func (ap *applier) retainForBounces(d *draft, bounces []*draft) {
 		ap.shard.undelivered.Messages++
 	}
 	for _, bounce := range bounces {
-		ap.putOwedBounce(u, OwedBounce{ID: bounce.id, Recipients: d.failed})
+		ap.putOwedBounce(u, PendingBounce{ID: bounce.id, Recipients: d.failed})
 		u.Waiting++
 	}
 	ap.putUndelivered(u)
@@ -192,12 +191,12 @@ func (ap *applier) retainForBounces(d *draft, bounces []*draft) {
 }
 
 // putOwedBounce writes the row of one of u's bounces.
-func (ap *applier) putOwedBounce(u *Undelivered, b OwedBounce) {
-	ap.w.Set(keys.OwedKey(u.ID, b.ID), codec.Put(&ap.out, &b, describeOwedBounce))
+func (ap *entryApplier) putOwedBounce(u *Undelivered, b PendingBounce) {
+	ap.w.Set(keys.OwedKey(u.ID, b.ID), codec.Put(&ap.out, &b, describePendingBounce))
 }
 
 // deleteOwedBounce deletes the row of one of u's bounces. The caller must then call putUndelivered.
-func (ap *applier) deleteOwedBounce(u *Undelivered, b OwedBounce) {
+func (ap *entryApplier) deleteOwedBounce(u *Undelivered, b PendingBounce) {
 	ap.w.Delete(keys.OwedKey(u.ID, b.ID))
 	if !b.Failed {
 		u.Waiting--
@@ -210,7 +209,7 @@ func (ap *applier) deleteOwedBounce(u *Undelivered, b OwedBounce) {
 }
 
 // putUndelivered writes the row of u or, if no bounce is owed any longer, ends its retention.
-func (ap *applier) putUndelivered(u *Undelivered) {
+func (ap *entryApplier) putUndelivered(u *Undelivered) {
 	if u.Waiting+u.Failed > 0 {
 		ap.w.Set(ap.key.ID(keys.Undelivered, u.ID), codec.Put(&ap.out, u, describeUndelivered))
 		return
@@ -225,7 +224,7 @@ func (ap *applier) putUndelivered(u *Undelivered) {
 
 // handOverContent makes the row of an undelivered message the sole holder of its content. It returns false if
 // the message has no such row.
-func (ap *applier) handOverContent(id mail.MessageID) bool {
+func (ap *entryApplier) handOverContent(id mail.MessageID) bool {
 	if ap.shard.undelivered.Messages == 0 {
 		return false
 	}
@@ -238,13 +237,13 @@ func (ap *applier) handOverContent(id mail.MessageID) bool {
 	return true
 }
 
-// endBounce applies a BounceEnded event.
-func (ap *applier) endBounce(id mail.MessageID, e *event.BounceEnded, at time.Time) Result {
+// endBounce applies a BounceCompleted event.
+func (ap *entryApplier) endBounce(id mail.MessageID, e *event.BounceCompleted, at time.Time) Result {
 	u := readUndelivered(ap.r, id)
 	if u == nil {
 		return Stale
 	}
-	b, ok := readRow(ap.r, keys.OwedKey(id, e.Bounce), describeOwedBounce)
+	b, ok := readRow(ap.r, keys.OwedKey(id, e.Bounce), describePendingBounce)
 	if !ok || b.Failed {
 		return Stale
 	}
@@ -267,7 +266,7 @@ func (ap *applier) endBounce(id mail.MessageID, e *event.BounceEnded, at time.Ti
 }
 
 // applyDismissed applies a Dismissed event.
-func (ap *applier) applyDismissed(id mail.MessageID, e *event.Dismissed, at time.Time) Result {
+func (ap *entryApplier) applyDismissed(id mail.MessageID, e *event.Dismissed, at time.Time) Result {
 	var result Result
 	if len(e.Recipients) > 0 {
 		selected := indexSet(e.Recipients)
@@ -297,18 +296,18 @@ func indexSet(list []uint32) map[uint32]bool {
 }
 
 // dismiss ends the retention of an undelivered message.
-func (ap *applier) dismiss(id mail.MessageID) Result {
+func (ap *entryApplier) dismiss(id mail.MessageID) Result {
 	return ap.releaseRecipients(id, func(uint32) bool { return true })
 }
 
 // releaseRecipients stops retaining a message for the recipients that match. It returns Stale if the message is
 // not undelivered.
-func (ap *applier) releaseRecipients(id mail.MessageID, match func(n uint32) bool) Result {
+func (ap *entryApplier) releaseRecipients(id mail.MessageID, match func(n uint32) bool) Result {
 	u := readUndelivered(ap.r, id)
 	if u == nil {
 		return Stale
 	}
-	for _, b := range OwedBounces(ap.r, id) {
+	for _, b := range PendingBounces(ap.r, id) {
 		b.Recipients = slices.DeleteFunc(b.Recipients, match)
 		if len(b.Recipients) == 0 {
 			ap.deleteOwedBounce(u, b)
@@ -322,7 +321,7 @@ func (ap *applier) releaseRecipients(id mail.MessageID, match func(n uint32) boo
 
 // carryOverUndelivered copies the histories of undelivered messages from a day that is about to be pruned to the
 // next one, because their content is useless without their envelopes.
-func (ap *applier) carryOverUndelivered(day uint32) {
+func (ap *entryApplier) carryOverUndelivered(day uint32) {
 	if ap.shard.undelivered.Messages == 0 {
 		return
 	}
@@ -332,7 +331,7 @@ func (ap *applier) carryOverUndelivered(day uint32) {
 		return true
 	})
 	for _, id := range ids {
-		if closed, ok := readRow(ap.r, ap.key.Closed(day, id), describeRecords); ok {
+		if closed, ok := readRow(ap.r, ap.key.Closed(day, id), describeHistoryRow); ok {
 			ap.closed.rows = closed.rows
 			ap.storeClosedHistory(id, keys.DayEnd(day))
 		}

@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
-	"quorumta/queue/state/recent"
+	"quorumta/queue/state/rowcache"
 )
 
 // However failures, resends and the retention periods interleave, an undelivered message keeps its content
@@ -26,7 +26,7 @@ func TestRandomFailures(t *testing.T) {
 			h.apply(st)
 			checkUndelivered(t, h.s)
 		}
-		if other, _ := replay(t, steps, &recent.Rows{}); !h.s.equal(other) {
+		if other, _ := replay(t, steps, &rowcache.Rows{}); !h.s.equal(other) {
 			t.Fatalf("two members differ:\n%s\n%s", Dump(h.s), Dump(other))
 		}
 	})
@@ -53,15 +53,15 @@ func (h *historian) failureGroup(n int) event.Group {
 		{Events: []event.Event{&event.Discarded{Before: h.now, Failed: true}}},
 		{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}},
 		{ID: id, Events: []event.Event{&event.Dismissed{By: "op"}}},
-		{ID: a.ID, Events: []event.Event{&event.Requeued{Of: id, As: a.ID, Recipients: recipients, Once: true}, a}},
+		{ID: a.ID, Events: []event.Event{&event.Resent{Of: id, As: a.ID, Recipients: recipients, Once: true}, a}},
 		{ID: id, Events: []event.Event{&event.Removed{}}},
 		{ID: id, Events: []event.Event{&event.Dismissed{}}},
 	}
-	for _, day := range Days(h.s) {
+	for _, day := range HistoryDays(h.s) {
 		groups = append(groups, event.Group{Events: []event.Event{&event.Pruned{Day: day}}})
 	}
-	for _, b := range OwedBounces(h.s, id) {
-		groups = append(groups, event.Group{ID: id, Events: []event.Event{&event.BounceEnded{Bounce: b.ID, Delivered: h.chance(30, "delivered")}}})
+	for _, b := range PendingBounces(h.s, id) {
+		groups = append(groups, event.Group{ID: id, Events: []event.Event{&event.BounceCompleted{Bounce: b.ID, Delivered: h.chance(30, "delivered")}}})
 	}
 	return groups[rapid.IntRange(0, len(groups)-1).Draw(h.t, "group")]
 }
@@ -76,7 +76,7 @@ func checkUndelivered(t failer, s mapStore) {
 		counts.Messages++
 		counts.DeadLetters += boolToCount(u.IsDeadLetter())
 		bounces := map[bool]uint32{}
-		for _, b := range OwedBounces(s, u.ID) {
+		for _, b := range PendingBounces(s, u.ID) {
 			bounces[b.Failed]++
 			unowned--
 		}

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )
 
@@ -15,8 +15,8 @@ const maxParts = 1 << 16
 
 // storePart applies a BodyPart event. A part for a message that the same submitter has already completed is a
 // Duplicate. A part under another key than the earlier ones is a Conflict, which makes the submitter start again.
-func (ap *applier) storePart(id mail.MessageID, p *event.BodyPart, at time.Time) Result {
-	if p.N >= maxParts || p.PlainSize() == 0 || !validChunk(p.Content, int64(p.PlainSize()), p.KeyID) {
+func (ap *entryApplier) storePart(id mail.MessageID, p *event.BodyPart, at time.Time) Result {
+	if p.N >= maxParts || p.PlainSize() == 0 || !isValidChunk(p.Content, int64(p.PlainSize()), p.KeyID) {
 		return Malformed
 	}
 	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, id), describeUpload)
@@ -24,7 +24,7 @@ func (ap *applier) storePart(id mail.MessageID, p *event.BodyPart, at time.Time)
 		if existing, known := ap.lookupID(id); known {
 			return existing.resultFor(p.Submitter, Duplicate)
 		}
-		u = &upload{submitter: p.Submitter, key: p.KeyID}
+		u = &uploadRow{submitter: p.Submitter, key: p.KeyID}
 		ap.shard.counts.Uploads++
 		ap.shard.countKey(u.key, keyUseChange{uploads: 1})
 	}
@@ -46,11 +46,11 @@ func (ap *applier) storePart(id mail.MessageID, p *event.BodyPart, at time.Time)
 }
 
 // renewUpload applies a Renewed event, which postpones the upload's expiry.
-func (ap *applier) renewUpload(id mail.MessageID, e *event.Renewed, at time.Time) Result {
+func (ap *entryApplier) renewUpload(id mail.MessageID, e *event.Renewed, at time.Time) Result {
 	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, id), describeUpload)
 	switch {
 	case !ok:
-		return Unknown
+		return UnknownMessage
 	case u.submitter != e.Submitter:
 		return Conflict
 	}
@@ -61,7 +61,7 @@ func (ap *applier) renewUpload(id mail.MessageID, e *event.Renewed, at time.Time
 
 // abandon cancels an ID before it becomes a message, and deletes its upload. The ID is recorded in the closed
 // history, so that a later Accepted is rejected.
-func (ap *applier) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) Result {
+func (ap *entryApplier) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) Result {
 	if existing, known := ap.lookupID(id); known {
 		if existing.abandoned && existing.submitter == e.Submitter {
 			return Duplicate
@@ -81,11 +81,11 @@ func (ap *applier) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) 
 }
 
 // sweepUploads deletes unfinished uploads. It returns Stale, and deletes none, if one no longer exists.
-func (ap *applier) sweepUploads(e *event.Swept) Result {
+func (ap *entryApplier) sweepUploads(e *event.Swept) Result {
 	if len(e.IDs) == 0 {
 		return Malformed
 	}
-	uploads := make([]*upload, len(e.IDs))
+	uploads := make([]*uploadRow, len(e.IDs))
 	for i, id := range e.IDs {
 		if slices.Contains(e.IDs[:i], id) {
 			return Malformed
@@ -103,7 +103,7 @@ func (ap *applier) sweepUploads(e *event.Swept) Result {
 }
 
 // dropUpload deletes an upload and its parts.
-func (ap *applier) dropUpload(id mail.MessageID, u *upload) {
+func (ap *entryApplier) dropUpload(id mail.MessageID, u *uploadRow) {
 	u.have.each(func(n uint32) { ap.w.Delete(ap.key.Numbered(keys.Content, id, n)) })
 	ap.w.Delete(ap.key.ID(keys.Upload, id))
 	ap.shard.counts.Uploads--
@@ -112,7 +112,7 @@ func (ap *applier) dropUpload(id mail.MessageID, u *upload) {
 
 // pruneHistory deletes one day's closed history. IDs remain known for at least an hour after completion,
 // regardless of the retention (PROTOCOL 17).
-func (ap *applier) pruneHistory(e *event.Pruned, at time.Time) Result {
+func (ap *entryApplier) pruneHistory(e *event.Pruned, at time.Time) Result {
 	if at.Before(keys.DayEnd(e.Day).Add(time.Hour)) {
 		return Malformed
 	}
@@ -128,8 +128,8 @@ func (ap *applier) pruneHistory(e *event.Pruned, at time.Time) Result {
 	return Applied
 }
 
-// identity distinguishes a repeated proposal from an ID collision.
-type identity struct {
+// submissionIdentity distinguishes a repeated proposal from an ID collision.
+type submissionIdentity struct {
 	submitter event.Submitter
 	digest    event.Digest
 	abandoned bool
@@ -138,7 +138,7 @@ type identity struct {
 
 // resultFor returns the result of a submitter's event about an ID that is in use: Conflict for another
 // submitter, Abandoned for an abandoned ID, and otherwise own.
-func (i identity) resultFor(s event.Submitter, own Result) Result {
+func (i submissionIdentity) resultFor(s event.Submitter, own Result) Result {
 	switch {
 	case i.submitter != s:
 		return Conflict
@@ -150,33 +150,33 @@ func (i identity) resultFor(s event.Submitter, own Result) Result {
 
 // lookupID returns the identity behind an ID that is queued, completed or abandoned, and false for an unused
 // ID.
-func (ap *applier) lookupID(id mail.MessageID) (identity, bool) {
+func (ap *entryApplier) lookupID(id mail.MessageID) (submissionIdentity, bool) {
 	row, ok := ap.r.Get(ap.key.ID(keys.Message, id))
 	if !ok {
 		_, closed, ended := ap.findClosedHistory(id)
 		if !ended {
-			return identity{}, false
+			return submissionIdentity{}, false
 		}
 		row = closed.rows[0]
 	}
 	record := decodeRow([]byte(id), row, describeRecord)
 	switch e := record.Event.(type) {
 	case *event.Accepted:
-		return identity{submitter: e.Submitter, digest: e.Digest, encrypted: e.Encrypted()}, true
+		return submissionIdentity{submitter: e.Submitter, digest: e.Digest, encrypted: e.Encrypted()}, true
 	case *event.Abandoned:
-		return identity{submitter: e.Submitter, abandoned: true}, true
-	case *event.Noted, *event.Unnoted:
-		return identity{}, true
+		return submissionIdentity{submitter: e.Submitter, abandoned: true}, true
+	case *event.EntrySet, *event.EntryDeleted:
+		return submissionIdentity{}, true
 	}
 	panic("internal error: the history of message " + string(id) + " does not begin with its acceptance")
 }
 
 // findClosedHistory returns a completed message's records and the day that they are stored under. That day is
 // never earlier than the one in the ID, so earlier days are skipped.
-func (ap *applier) findClosedHistory(id mail.MessageID) (day uint32, closed *records, ok bool) {
+func (ap *entryApplier) findClosedHistory(id mail.MessageID) (day uint32, closed *historyRow, ok bool) {
 	i, _ := slices.BinarySearch(ap.shard.days, keys.DayOf(id.Time()))
 	for _, day := range ap.shard.days[i:] {
-		if closed, ok := readRow(ap.r, ap.key.Closed(day, id), describeRecords); ok {
+		if closed, ok := readRow(ap.r, ap.key.Closed(day, id), describeHistoryRow); ok {
 			return day, closed, true
 		}
 	}

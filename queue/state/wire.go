@@ -3,9 +3,8 @@ package state
 import (
 	"errors"
 
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
-	"quorumta/queue/state/roster"
 )
 
 // EncodeMessages returns the form in which nodes send queued messages to each other.
@@ -44,7 +43,7 @@ func describeMessage(f *codec.Fields, m *Message) {
 		m.Accepted = *a
 	}
 	f.Time(2, &m.At)
-	codec.List(f, 3, &m.Recipients, roster.DescribeRecipient)
+	codec.List(f, 3, &m.Recipients, describeRecipient)
 	f.Uint32(4, &m.Attempts)
 	f.Bool(5, &m.Held)
 	codec.String(f, 6, &m.HeldBy)

@@ -6,24 +6,24 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/codec"
 	"quorumta/queue/event"
-	"quorumta/queue/event/codec"
 )
 
 // applyRecalledDoubt records which recipients may get a duplicate, because a message completed although its
 // client received a temporary failure and will resubmit it. It returns Stale if a resubmission has already
 // been deduplicated.
-func (ap *applier) applyRecalledDoubt(id mail.MessageID, e *event.Doubted, at time.Time) Result {
+func (ap *entryApplier) applyRecalledDoubt(id mail.MessageID, e *event.InDoubt, at time.Time) Result {
 	day, closed, ok := ap.findClosedHistory(id)
 	if !ok {
-		return Unknown
+		return UnknownMessage
 	}
 	history := make([]event.Event, len(closed.rows))
 	for i, row := range closed.rows {
 		history[i] = decodeRow([]byte(id), row, describeRecord).Event
 	}
 	a, accepted := history[0].(*event.Accepted)
-	if !accepted || ap.wasAcknowledged(id, a) || slices.ContainsFunc(history, isRecalledDoubt) {
+	if !accepted || ap.wasAcknowledged(id, a) || slices.ContainsFunc(history, isWithdrawnInDoubt) {
 		return Stale
 	}
 	e.Recipients = reachedRecipients(history)
@@ -31,18 +31,18 @@ func (ap *applier) applyRecalledDoubt(id mail.MessageID, e *event.Doubted, at ti
 		return Stale
 	}
 	closed.rows = append(closed.rows, ap.encodeRecord(at, e))
-	ap.w.Set(ap.key.Closed(day, id), codec.Put(&ap.out, closed, describeRecords))
+	ap.w.Set(ap.key.Closed(day, id), codec.Put(&ap.out, closed, describeHistoryRow))
 	return Applied
 }
 
-// isRecalledDoubt reports whether e is a Doubted event with Recalled set.
-func isRecalledDoubt(e event.Event) bool {
-	d, ok := e.(*event.Doubted)
+// isWithdrawnInDoubt reports whether e is a Doubted event with Recalled set.
+func isWithdrawnInDoubt(e event.Event) bool {
+	d, ok := e.(*event.InDoubt)
 	return ok && d.Recalled
 }
 
 // wasAcknowledged reports whether a resubmission of the message was answered with its ID.
-func (ap *applier) wasAcknowledged(id mail.MessageID, a *event.Accepted) bool {
+func (ap *entryApplier) wasAcknowledged(id mail.MessageID, a *event.Accepted) bool {
 	s, _, ok := ap.findDedupKey(a)
 	return ok && s.id == id && s.acknowledged
 }
@@ -65,7 +65,7 @@ func reachedRecipients(history []event.Event) []uint32 {
 			for _, n := range e.Recipients {
 				progress[n] = max(progress[n], inFlight)
 			}
-		case *event.Doubted:
+		case *event.InDoubt:
 			for _, n := range e.Recipients {
 				progress[n] = reached
 			}

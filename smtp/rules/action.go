@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/access"
 	"quorumta/mail/header"
+	"quorumta/policy"
 )
 
 // evalVerdict evaluates the rule's Verdict expression and applies the resulting access table action to a.
-func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
+func (r *Rule) evalVerdict(f *policy.Input, a *ruleResult) error {
 	text, err := r.Verdict.Eval(f)
 	if err != nil {
 		return err
@@ -47,7 +46,7 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 }
 
 // CheckAction returns an error if a rule cannot apply an action that has been parsed.
-func CheckAction(x *access.Action) error {
+func CheckAction(x *policy.Action) error {
 	if x.Field != "" && !isHeaderField(x.Field) {
 		return errors.New(`expected "PREPEND Name: value"`)
 	}
@@ -64,7 +63,7 @@ func isHeaderField(text string) bool {
 }
 
 // setVerdict stores the verdict of an action, as conditional if the action is.
-func (r *ruleResult) setVerdict(rule string, x *access.Action) {
+func (r *ruleResult) setVerdict(rule string, x *policy.Action) {
 	d := policy.Decision{Rule: rule, Do: policy.Verdict(x.Do), Reply: x.Reply}
 	switch policy.Verdict(x.If) {
 	case policy.Accept:
@@ -77,7 +76,7 @@ func (r *ruleResult) setVerdict(rule string, x *access.Action) {
 }
 
 // addRouting adds an action's REDIRECT, BCC and FILTER targets to the effects.
-func (r *ruleResult) addRouting(x *access.Action) error {
+func (r *ruleResult) addRouting(x *policy.Action) error {
 	to, err := policy.ParseAddresses(x.To)
 	if err != nil {
 		return fmt.Errorf("REDIRECT: %w", err)

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
@@ -30,7 +30,7 @@ func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
 		{"reject_unauth_destination", "accept", policy.Accept, "end"},
 		{"reject_non_fqdn_sender reject", "nothing", policy.Reject, "table"},
 	} {
-		o := b.decide([]Rule{verdict, ends[test.end]}, policy.Facts{Helo: test.text, Rcpt: mail.Address{Local: "b", Domain: "corp.example"}})
+		o := b.decide([]Rule{verdict, ends[test.end]}, policy.Input{Helo: test.text, Rcpt: mail.Address{Local: "b", Domain: "corp.example"}})
 		if o.Do != test.want || o.Rule != test.by {
 			t.Errorf("%s before %s: %s by %q, want %s", test.text, test.end, o.Do, o.Rule, test.want)
 		}
@@ -38,7 +38,7 @@ func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
 	for text, want := range map[string]string{
 		"permit_mynetworks, reject": `"permit_mynetworks" is not supported in a table; write a policy rule instead`, "check_client_access hash:x": `"check_client_access" is not supported`,
 	} {
-		if _, err := Decide([]Rule{verdict}, &policy.Facts{Helo: text}, nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Decide([]Rule{verdict}, &policy.Input{Helo: text}, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", text, err, want)
 		}
 	}
@@ -56,7 +56,7 @@ func TestNonFinalRuleDefersToLaterRules(t *testing.T) {
 		{"REJECT", "accept", policy.Reject}, {"DISCARD", "reject", policy.Discard},
 	} {
 		table := Rule{Name: "table", Verdict: b.text(`client.helo`), Provisional: true}
-		if o := b.decide([]Rule{table, ends[test.end]}, policy.Facts{Helo: test.text}); o.Do != test.want {
+		if o := b.decide([]Rule{table, ends[test.end]}, policy.Input{Helo: test.text}); o.Do != test.want {
 			t.Errorf("%s before %s: %s, want %s", test.text, test.end, o.Do, test.want)
 		}
 	}
@@ -71,14 +71,14 @@ func TestTableActionsRedirectMail(t *testing.T) {
 		{Name: "filter", Verdict: b.text(`"FILTER smtp:[127.0.0.1]:10025"`)},
 		{Name: "log", Verdict: b.text(`"WARN odd"`)},
 		{Name: "end", Do: policy.Accept},
-	}, policy.Facts{Rcpt: mail.Address{Local: "a@b,c", Domain: "corp.example"}})
+	}, policy.Input{Rcpt: mail.Address{Local: "a@b,c", Domain: "corp.example"}})
 	if len(o.Said) != 3 || o.Said[0].Copies[0] != (mail.Address{Local: "a@b,c", Domain: "archive.example"}) || o.Said[1].To[0].Local != "ann" {
 		t.Errorf("Said = %+v, want 3 effects, with a copy to the archive and a redirect to ann", o.Said)
 	}
 	if got := o.Vars.Get(policy.FilterVar); got != "smtp:[127.0.0.1]:10025" || o.Do != policy.Accept {
 		t.Errorf("filter, verdict = %q, %s; want smtp:[127.0.0.1]:10025, accept", got, o.Do)
 	}
-	_, err := Decide([]Rule{{Name: "x", Verdict: b.text(`"REDIRECT nobody"`)}}, &policy.Facts{}, nil)
+	_, err := Decide([]Rule{{Name: "x", Verdict: b.text(`"REDIRECT nobody"`)}}, &policy.Input{}, nil)
 	if err == nil || !strings.Contains(err.Error(), `REDIRECT: "nobody" is not a valid address`) {
 		t.Error(err)
 	}

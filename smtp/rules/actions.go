@@ -1,7 +1,7 @@
 package rules
 
 import (
-	"quorumta/internal/policy"
+	"quorumta/policy"
 	"quorumta/queue/event"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // Clients tells our own clients from the others. A client is ours if
@@ -53,7 +53,7 @@ var unknownClients = [][]netip.Addr{
 }
 
 // IsOwn reports whether the client in f is ours, whatever mail it sends. f.Queries supplies the results of slow lookups.
-func (c *Clients) IsOwn(f *policy.Facts) bool {
+func (c *Clients) IsOwn(f *policy.Input) bool {
 	if f.Login != "" {
 		return true
 	}
@@ -65,7 +65,7 @@ func (c *Clients) IsOwn(f *policy.Facts) bool {
 
 // IsOwnMail reports whether the mail in f shows that its client is ours. It finds the rights that depend on a sender,
 // a recipient or a lookup which IsOwn could not know.
-func (c *Clients) IsOwnMail(f *policy.Facts) bool {
+func (c *Clients) IsOwnMail(f *policy.Input) bool {
 	x := *f
 	x.Vars = nil // the rules set them again
 	return c.mayRelayAnywhere(x) || c.isPrivileged(x)
@@ -86,8 +86,8 @@ func (c *Clients) IsOwnAddress(addr netip.Addr) bool {
 }
 
 // hypotheticalMail returns the variables for a message between unknown addresses.
-func hypotheticalMail(client netip.Addr, listener string, known *policy.QueryCache) policy.Facts {
-	return policy.Facts{
+func hypotheticalMail(client netip.Addr, listener string, known *policy.QueryCache) policy.Input {
+	return policy.Input{
 		ClientIP: client, Listener: listener, Helo: unknownHost, TLS: true,
 		Sender: mail.Address{Local: "somebody", Domain: "stranger.invalid"}, Rcpt: unknownRecipient(),
 		Fields: policy.Fields{Queries: known},
@@ -96,14 +96,14 @@ func hypotheticalMail(client netip.Addr, listener string, known *policy.QueryCac
 
 // mayRelayAnywhere reports whether the client may send the mail in f to an unknown domain. An acceptance that rests on
 // a guess counts only if that guess does not let everyone relay.
-func (c *Clients) mayRelayAnywhere(f policy.Facts) bool {
+func (c *Clients) mayRelayAnywhere(f policy.Input) bool {
 	f.Rcpt = unknownRecipient()
 	s := c.simulate(f)
 	return s.accepted && (!s.guessed || c.Listeners[f.Listener] || c.isPrivileged(f))
 }
 
 // isPrivilegedForSamples is like isPrivileged, and also tries the samples as sender and recipient.
-func (c *Clients) isPrivilegedForSamples(f policy.Facts) bool {
+func (c *Clients) isPrivilegedForSamples(f policy.Input) bool {
 	return c.isPrivileged(f) || slices.ContainsFunc(c.Samples[:min(len(c.Samples), maxSamples)], func(sample mail.Address) bool {
 		outbound := f
 		outbound.Sender = sample
@@ -114,7 +114,7 @@ func (c *Clients) isPrivilegedForSamples(f policy.Facts) bool {
 }
 
 // isPrivileged reports whether the rules accept the mail in f, or name its application, because of who its client is.
-func (c *Clients) isPrivileged(f policy.Facts) bool {
+func (c *Clients) isPrivileged(f policy.Input) bool {
 	own := c.simulate(f)
 	if !own.accepted && own.application == "" {
 		return false
@@ -129,7 +129,7 @@ func (c *Clients) isPrivileged(f policy.Facts) bool {
 }
 
 // fromUnknownClient returns the mail in f as a client at addr would send it, without any credentials.
-func fromUnknownClient(f policy.Facts, addr netip.Addr) policy.Facts {
+func fromUnknownClient(f policy.Input, addr netip.Addr) policy.Input {
 	f.ClientIP = addr
 	f.ClientName = unknownHost
 	f.Certificate = ""
@@ -148,7 +148,7 @@ type simulation struct {
 }
 
 // simulate evaluates the rules offline. Content rules only name the application, and only if f has content.
-func (c *Clients) simulate(f policy.Facts) simulation {
+func (c *Clients) simulate(f policy.Input) simulation {
 	f.Queries = policy.NewOfflineCache(f.Queries)
 	f.AssumeClientName(unknownHost)
 	if f.Assigned {
@@ -171,6 +171,6 @@ func (c *Clients) simulate(f policy.Facts) simulation {
 }
 
 // decideHypothetically evaluates rules for mail that is not being sent, as if it had passed greylisting.
-func decideHypothetically(rules []Rule, f *policy.Facts) (Outcome, error) {
+func decideHypothetically(rules []Rule, f *policy.Input) (Outcome, error) {
 	return (&evaluator{rules: rules, hypothetical: true}).decide(f)
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 )
 
@@ -51,7 +51,7 @@ type DiscardedRecipient struct {
 //
 // It returns an error if ctx ends, or if a rule fails for some recipient and no rule rejects the message
 // permanently.
-func EvaluateContent(ctx context.Context, rules []Rule, f *policy.Facts, m Message, explain func(Step)) (ContentResult, error) {
+func EvaluateContent(ctx context.Context, rules []Rule, f *policy.Input, m Message, explain func(Step)) (ContentResult, error) {
 	d := &evaluator{rules: rules, explain: explain}
 	if len(m.Recipients) > 1 {
 		d.cache = make([]map[string]*ruleResult, len(rules))

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/queue/event"
 )
 
@@ -50,7 +50,7 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 		{Name: "later", If: b.condition(`rcpt.local == "later"`), Own: true, Do: policy.Defer},
 		{Name: "ill", If: b.condition(`rcpt.local == "ill" && {"a": 1}[client.helo] == 1`), Own: true, Do: policy.Accept},
 		{Name: "drop", If: b.condition(`vars.want == "nothing"`), Do: policy.Discard},
-		{Name: "junk", If: b.condition(`client.helo == "spam"`), Effects: Effects{Set: []Setting{{"folder", b.template("junk")}}}},
+		{Name: "junk", If: b.condition(`client.helo == "spam"`), Effects: Effects{Set: []Assignment{{"folder", b.template("junk")}}}},
 		{Name: "look", If: b.condition(`rcpt.local == "careful"`), Own: true, Do: policy.Hold},
 		{Name: "move", If: b.condition(`rcpt.local == "old"`), Own: true, Effects: Effects{To: b.template("new@example.org, ${rcpt.local}er@example.org"), Copy: b.template("archive@example.org")}},
 	}
@@ -78,7 +78,7 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 			}
 		}
 		before := slices.Clone(l.Treatments)
-		j, err := EvaluateContent(t.Context(), rules, &policy.Facts{Helo: test.helo}, l, nil)
+		j, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: test.helo}, l, nil)
 		if err != nil {
 			j.Do = "fails"
 		}
@@ -97,7 +97,7 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 	b := newFixture(t)
 	rules := []Rule{{Name: "move", Effects: Effects{To: b.template("new@example.org"), Copy: b.template("${rcpt.local}@archive.example")}}}
 	l := Message{Recipients: []mail.Recipient{{Address: mail.Address{Local: "a@b,c", Domain: "example.org"}, Notify: mail.NotifySuccess}}}
-	j, err := EvaluateContent(t.Context(), rules, &policy.Facts{}, l, nil)
+	j, err := EvaluateContent(t.Context(), rules, &policy.Input{}, l, nil)
 	want := []mail.Recipient{
 		{Address: mail.Address{Local: "new", Domain: "example.org"}, Notify: mail.NotifySuccess, Original: `rfc822;"a@b,c"@example.org`},
 		{Address: mail.Address{Local: "a@b,c", Domain: "archive.example"}, Notify: mail.NotifyNever, Copy: true},
@@ -106,7 +106,7 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 		t.Errorf("recipients = %+v, %v; want %+v", j.Letter.Recipients, err, want)
 	}
 	rules[0].Effects.To = b.template("${client.helo}")
-	if _, err := EvaluateContent(t.Context(), rules, &policy.Facts{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is not a valid address`) {
+	if _, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is not a valid address`) {
 		t.Error(err)
 	}
 }
@@ -116,11 +116,11 @@ func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 	b := newFixture(t)
 	rules := []Rule{
 		{Name: "all", If: b.condition(`client.helo == "x"`), Do: policy.Reject, Try: true},
-		{Name: "each", If: b.condition(`rcpt.local != "b"`), Own: true, Effects: Effects{Set: []Setting{{"x", b.template("1")}}}},
+		{Name: "each", If: b.condition(`rcpt.local != "b"`), Own: true, Effects: Effects{Set: []Assignment{{"x", b.template("1")}}}},
 		{Name: "vars", If: b.condition(`vars.x == "1"`), Do: policy.Accept},
 	}
 	queried := map[string]int{}
-	j, err := EvaluateContent(t.Context(), rules, &policy.Facts{Helo: "x"}, Message{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
+	j, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: "x"}, Message{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
 	want := map[string]int{"all": 1, "eacha": 1, "eachb": 1, "eachc": 1, "eachd": 1, "vars": 2}
 	if err != nil || !reflect.DeepEqual(queried, want) || len(j.Notes) != 1 {
 		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", queried, j.Notes, errors.Unwrap(err), want)

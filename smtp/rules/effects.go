@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/taint"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/policy/taint"
 )
 
 // MaxDelay is the longest delay that rules can impose. A client times out after five minutes (RFC 5321,
@@ -18,10 +18,10 @@ const MaxDelay = time.Minute
 // Effects are the actions of a rule other than its verdict. The zero value has none.
 type Effects struct {
 	// Set assigns variables for later rules, routers and transports.
-	Set []Setting
+	Set []Assignment
 	// Add lists header fields to add. Each yields "Name: value", or "" for none.
-	Add []Field
-	// Remove lists names or patterns of header fields to remove, for header.Select.
+	Add []HeaderField
+	// Remove lists names or patterns of header fields to remove, for header.FieldMatcher.
 	Remove []string
 	// To yields comma-separated addresses that replace the recipient, and Copy addresses that get a copy; ""
 	// means none.
@@ -34,20 +34,20 @@ type Effects struct {
 	Application *policy.Template
 }
 
-// Setting is a variable assignment.
-type Setting struct {
+// Assignment is a variable assignment.
+type Assignment struct {
 	Name string
 	To   *policy.Template
 }
 
-// Field is a header field given as a template or as an expression. Exactly one is set.
-type Field struct {
+// HeaderField is a header field given as a template or as an expression. Exactly one is set.
+type HeaderField struct {
 	Written *policy.Template
 	Made    *policy.Text
 }
 
 // eval evaluates the effects for the mail in f.
-func (e *Effects) eval(f *policy.Facts) (effects EvaluatedEffects, delay time.Duration, err error) {
+func (e *Effects) eval(f *policy.Input) (effects EvaluatedEffects, delay time.Duration, err error) {
 	h := &effects.Handling
 	for _, s := range e.Set {
 		text, err := s.To.Marked(f)
@@ -87,7 +87,7 @@ func (e *Effects) eval(f *policy.Facts) (effects EvaluatedEffects, delay time.Du
 }
 
 // evalApplication evaluates Application, in lowercase.
-func (e *Effects) evalApplication(f *policy.Facts) (string, error) {
+func (e *Effects) evalApplication(f *policy.Input) (string, error) {
 	if e.Application == nil {
 		return "", nil
 	}
@@ -103,7 +103,7 @@ func (e *Effects) evalApplication(f *policy.Facts) (string, error) {
 }
 
 // evalDelay evaluates Delay and caps it at MaxDelay.
-func (e *Effects) evalDelay(f *policy.Facts) (delay time.Duration, err error) {
+func (e *Effects) evalDelay(f *policy.Input) (delay time.Duration, err error) {
 	if e.Delay == nil {
 		return 0, nil
 	}
@@ -119,7 +119,7 @@ func (e *Effects) evalDelay(f *policy.Facts) (delay time.Duration, err error) {
 
 // eval returns the header field, or "" for none. Untrusted input can only be part of the value, never the name
 // or a second field.
-func (fd *Field) eval(f *policy.Facts) (string, error) {
+func (fd *HeaderField) eval(f *policy.Input) (string, error) {
 	text := ""
 	err := error(nil)
 	if fd.Made != nil {
@@ -133,11 +133,11 @@ func (fd *Field) eval(f *policy.Facts) (string, error) {
 	name, _, ok := strings.Cut(text, ":")
 	switch {
 	case taint.IsTainted(name):
-		return "", fmt.Errorf("the header name %q is built from message data, which is not allowed; use a fixed name", taint.Plain(name))
+		return "", fmt.Errorf("the header name %q is built from message data, which is not allowed; use a fixed name", taint.Unmark(name))
 	case !ok || !header.IsName(name):
-		return "", fmt.Errorf(`invalid header %q; expected "Name: value"`, taint.Plain(text))
+		return "", fmt.Errorf(`invalid header %q; expected "Name: value"`, taint.Unmark(text))
 	}
-	return taint.Plain(replaceControls(text)), nil
+	return taint.Unmark(replaceControls(text)), nil
 }
 
 // replaceControls replaces control characters other than tab with spaces, whether or not they carry a taint

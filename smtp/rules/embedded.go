@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // embeddedRule stands in for a rule name when a recipient is rejected for a destination in its local part.
@@ -24,7 +24,7 @@ func HasEmbeddedDestination(a mail.Address) bool {
 
 // decideEmbedded is Decide for a recipient with an embedded destination. A next hop that trusts us would forward such
 // mail, so the rules must accept that destination too.
-func decideEmbedded(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) {
+func decideEmbedded(rules []Rule, f *policy.Input, explain func(Step)) (Outcome, error) {
 	before := *f
 	o, err := (&evaluator{rules: rules, explain: explain}).decideRecipient(f)
 	if err != nil || !o.accepts() {
@@ -46,7 +46,7 @@ func decideEmbedded(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome,
 
 // checkEmbedded returns the refusal of a destination in the local part of f.Rcpt, or the zero Decision if the client
 // may send to all of them.
-func checkEmbedded(rules []Rule, f policy.Facts) (policy.Decision, error) {
+func checkEmbedded(rules []Rule, f policy.Input) (policy.Decision, error) {
 	denied := policy.Decision{Rule: embeddedRule, Do: policy.Reject, Reply: mail.Reply{
 		Code: 550, Enhanced: "5.7.1", Text: "Relaying denied: the local part names another destination with %, ! or @",
 	}}

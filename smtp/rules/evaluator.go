@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail/header"
 	"quorumta/mail/parts"
+	"quorumta/policy"
 )
 
 // evaluator evaluates the rules of a stage for one recipient, or for several in turn.
@@ -52,7 +52,7 @@ func (r *ruleResult) displayDecision() policy.Decision {
 }
 
 // decide implements Decide for the recipient in f.
-func (e *evaluator) decide(f *policy.Facts) (Outcome, error) {
+func (e *evaluator) decide(f *policy.Input) (Outcome, error) {
 	o := Outcome{Vars: f.Vars}
 	seen := e.cacheKey(f)
 	for i := range e.rules {
@@ -127,7 +127,7 @@ func (o *Outcome) merge(a *ruleResult) {
 
 // evaluate returns the result of rule i, and whether it came from the cache. The result is nil if the rule
 // does not match, and is valid until the next call.
-func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult, again bool) {
+func (e *evaluator) evaluate(i int, f *policy.Input, seen string) (a *ruleResult, again bool) {
 	r := &e.rules[i]
 	if e.hypothetical && r.Greylist != nil {
 		return nil, false
@@ -172,7 +172,7 @@ func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult
 }
 
 // cacheKey returns the cache key for the policy variables that rules can change: the application and the variables.
-func (e *evaluator) cacheKey(f *policy.Facts) string {
+func (e *evaluator) cacheKey(f *policy.Input) string {
 	if e.cache == nil || (len(f.Vars) == 0 && !f.Assigned) {
 		return ""
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // Greylist defers mail with a new combination of client network, sender and recipient. Spam software often
@@ -26,8 +26,8 @@ type GreylistStore interface {
 	Seen(ctx context.Context, set, key string, keep time.Duration) (age time.Duration, known bool, err error)
 }
 
-// GreylistSet is the name of the set that holds greylist entries.
-const GreylistSet = "greylist"
+// greylistSet is the name of the set that holds greylist entries.
+const greylistSet = "greylist"
 
 const (
 	// pendingTTL is how long a new entry waits for a retry. passedTTL is how long an entry is kept after the
@@ -38,11 +38,11 @@ const (
 )
 
 // decide defers mail that was first seen less than g.For ago.
-func (g *Greylist) decide(f *policy.Facts) (policy.Decision, error) {
+func (g *Greylist) decide(f *policy.Input) (policy.Decision, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), greylistTimeout)
 	defer cancel()
 	key := greylistKey(f)
-	age, known, err := g.Memory.Seen(ctx, GreylistSet, key, pendingTTL)
+	age, known, err := g.Memory.Seen(ctx, greylistSet, key, pendingTTL)
 	if err != nil {
 		return policy.Decision{}, fmt.Errorf("cannot look up the greylisting record: %w", err)
 	}
@@ -52,17 +52,17 @@ func (g *Greylist) decide(f *policy.Facts) (policy.Decision, error) {
 			Code: 450, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, try again in %v", left),
 		}}, nil
 	}
-	_, _, err = g.Memory.Seen(ctx, GreylistSet, key, passedTTL)
+	_, _, err = g.Memory.Seen(ctx, greylistSet, key, passedTTL)
 	return policy.Decision{}, err
 }
 
-// numbers matches digits, which vary per message in the senders of many mailing lists.
-var numbers = regexp.MustCompile(`[0-9]+`)
+// digitsPattern matches digits, which vary per message in the senders of many mailing lists.
+var digitsPattern = regexp.MustCompile(`[0-9]+`)
 
 // greylistKey returns the key for the mail in f: the client's network (large senders retry from other hosts),
 // the sender without its varying parts, and the recipient.
-func greylistKey(f *policy.Facts) string {
-	x := NormalizeForCounting(f)
+func greylistKey(f *policy.Input) string {
+	x := normalizeForCounting(f)
 	client := x.ClientIP.String()
 	if ip := x.ClientIP.Unmap(); ip.Is4() {
 		if net, err := ip.Prefix(24); err == nil {
@@ -71,6 +71,6 @@ func greylistKey(f *policy.Facts) string {
 	} else if ip == (netip.Addr{}) {
 		client = "local"
 	}
-	x.Sender.Local = numbers.ReplaceAllString(x.Sender.Local, "#")
+	x.Sender.Local = digitsPattern.ReplaceAllString(x.Sender.Local, "#")
 	return strings.Join([]string{client, x.Sender.String(), x.Rcpt.String()}, " ")
 }

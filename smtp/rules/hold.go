@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"slices"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // decideRecipient evaluates the rules for f.Rcpt. A hold is final, but releasing the mail would relay it. It therefore
 // applies only if the other rules permit that; otherwise their decision stands.
-func (e *evaluator) decideRecipient(f *policy.Facts) (Outcome, error) {
+func (e *evaluator) decideRecipient(f *policy.Input) (Outcome, error) {
 	before := *f
 	o, err := e.decide(f)
 	if err != nil || o.Do != policy.Hold {
@@ -20,7 +20,7 @@ func (e *evaluator) decideRecipient(f *policy.Facts) (Outcome, error) {
 }
 
 // checkHold returns held if the client may send the mail in f, and otherwise the outcome without any holds.
-func checkHold(rules []Rule, f policy.Facts, held Outcome, explain func(Step)) (Outcome, error) {
+func checkHold(rules []Rule, f policy.Input, held Outcome, explain func(Step)) (Outcome, error) {
 	// mayReach tries other addresses, but a broader entry counts only for this very mail.
 	if (&Clients{Rcpt: rules, keepsHeldEntries: true}).mayReach(f) {
 		return held, nil
@@ -34,7 +34,7 @@ func checkHold(rules []Rule, f policy.Facts, held Outcome, explain func(Step)) (
 	}
 	o.Decision = nameHold(o, held.Rule)
 	if explain != nil {
-		explain(Step{Rule: policy.RefusedHold, Holds: true, Decision: o.Decision})
+		explain(Step{Rule: policy.HoldDeniesRelayNote, Holds: true, Decision: o.Decision})
 	}
 	return o, nil
 }
@@ -47,7 +47,7 @@ func nameHold(o Outcome, rule string) policy.Decision {
 	}
 	switch d.Do {
 	case "":
-		return policy.Decision{Rule: rule + " " + policy.RefusedHold, Do: policy.Reject, Reply: mail.RelayingDenied()}
+		return policy.Decision{Rule: rule + " " + policy.HoldDeniesRelayNote, Do: policy.Reject, Reply: mail.RelayingDenied()}
 	case policy.Reject, policy.Defer:
 		d.Rule += " (instead of the hold of rule " + rule + ")"
 	}
@@ -56,7 +56,7 @@ func nameHold(o Outcome, rule string) policy.Decision {
 
 // decidePermission is like decideHypothetically for the recipient rules, but skips holds, which permit nothing. Mail is
 // accepted if a later rule accepts it, or if it would be accepted without the entries of tables that hold it.
-func (c *Clients) decidePermission(f *policy.Facts) (Outcome, error) {
+func (c *Clients) decidePermission(f *policy.Input) (Outcome, error) {
 	before := *f
 	first := evaluator{rules: c.Rcpt, hypothetical: true, skipsHolds: true}
 	o, err := first.decide(f)
@@ -79,7 +79,7 @@ func (c *Clients) decidePermission(f *policy.Facts) (Outcome, error) {
 
 // mayReach reports whether it is certain, without I/O, that the client in f may relay or that anyone may write to the
 // recipient. A rule that refuses such mail has another reason than relaying.
-func (c *Clients) mayReach(f policy.Facts) bool {
+func (c *Clients) mayReach(f policy.Input) bool {
 	inbound := hypotheticalMail(unknownClients[0][0], f.Listener, nil)
 	inbound.Rcpt = f.Rcpt
 	if s := c.simulate(inbound); s.accepted && !s.guessed {
@@ -95,6 +95,6 @@ func (c *Clients) mayReach(f policy.Facts) bool {
 }
 
 // hasOwnPermission reports whether the rules accept the mail in f, and would not accept it from an unknown client.
-func (c *Clients) hasOwnPermission(f policy.Facts) bool {
+func (c *Clients) hasOwnPermission(f policy.Input) bool {
 	return c.simulate(f).accepted && !c.simulate(fromUnknownClient(f, unknownClients[0][0])).accepted
 }

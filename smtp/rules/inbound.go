@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // AcceptsInbound reports whether the rules accept mail for rcpt from unknown clients because of its domain. An open

@@ -5,20 +5,20 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
-// Opening describes how unknown clients get mail accepted.
-type Opening struct {
+// RelayOpening describes how unknown clients get mail accepted.
+type RelayOpening struct {
 	// Rule accepts the mail.
 	Rule string
 	// Claim is what a client has to state, as in "the sender <ann@example.com>", or "" if any mail is accepted.
 	Claim string
 }
 
-// Probe describes the mail that FindOpening tries.
-type Probe struct {
+// RelayProbe describes the mail that FindOpening tries.
+type RelayProbe struct {
 	Listener, Domain string
 	// Unroutable is set if no router accepts mail for Domain.
 	Unroutable bool
@@ -31,20 +31,20 @@ type Probe struct {
 }
 
 // TrustsAnyBalancer reports whether unknown clients may state their address, so that Forged matters.
-func (p Probe) TrustsAnyBalancer() bool {
+func (p RelayProbe) TrustsAnyBalancer() bool {
 	return p.IsBalancer != nil && p.holdsForUnknownClients(p.IsBalancer)
 }
 
 // FindOpening reports whether unknown clients can send mail to a domain. They choose their sender, their HELO name and
 // whether to use TLS, and pass every verification except SPF for a domain that the rules mention.
-func (c *Clients) FindOpening(p Probe) (Opening, bool) {
+func (c *Clients) FindOpening(p RelayProbe) (RelayOpening, bool) {
 	plain := hypotheticalMail(netip.Addr{}, p.Listener, policy.NewOfflineCache())
 	plain.Rcpt.Domain = p.Domain
 	if p.Unroutable {
 		plain.Queries.AssumeUnroutable()
 	}
 	for _, a := range c.attempts(plain, p) {
-		found := Opening{Claim: a.claim}
+		found := RelayOpening{Claim: a.claim}
 		open := p.holdsForUnknownClients(func(addr netip.Addr) bool {
 			f := a.facts
 			if !f.ClientIP.IsValid() {
@@ -58,22 +58,22 @@ func (c *Clients) FindOpening(p Probe) (Opening, bool) {
 			return found, true
 		}
 	}
-	return Opening{}, false
+	return RelayOpening{}, false
 }
 
-// attempt is mail that an unknown client can send, and its Opening.Claim.
-type attempt struct {
-	facts policy.Facts
+// relayAttempt is mail that an unknown client can send, and its RelayOpening.Claim.
+type relayAttempt struct {
+	facts policy.Input
 	claim string
 }
 
 // attempts returns plain and its variations. They have a client address only if it is forged.
-func (c *Clients) attempts(plain policy.Facts, p Probe) []attempt {
+func (c *Clients) attempts(plain policy.Input, p RelayProbe) []relayAttempt {
 	cleartext := plain
 	cleartext.TLS = false
 	bounce := plain
 	bounce.Sender = mail.Address{}
-	list := []attempt{{plain, ""}, {cleartext, ""}, {bounce, "the sender <>"}}
+	list := []relayAttempt{{plain, ""}, {cleartext, ""}, {bounce, "the sender <>"}}
 	forged := policy.NewOfflineCache(plain.Queries)
 	forged.AssumeForgedSender()
 	for _, sample := range c.Samples {
@@ -82,15 +82,15 @@ func (c *Clients) attempts(plain policy.Facts, p Probe) []attempt {
 		if strings.Contains(sample.Domain, ".") && sample.Domain != plain.Sender.Domain {
 			f.Queries = forged
 		}
-		list = append(list, attempt{f, "the sender <" + sample.String() + ">"})
+		list = append(list, relayAttempt{f, "the sender <" + sample.String() + ">"})
 		f.Helo = sample.Domain
-		list = append(list, attempt{f, "the HELO name " + sample.Domain})
+		list = append(list, relayAttempt{f, "the HELO name " + sample.Domain})
 	}
 	if p.TrustsAnyBalancer() {
 		for _, addr := range p.Forged {
 			f := plain
 			f.ClientIP = addr
-			list = append(list, attempt{f, "the address " + addr.String() + " in a PROXY header"})
+			list = append(list, relayAttempt{f, "the address " + addr.String() + " in a PROXY header"})
 		}
 	}
 	return list
@@ -98,7 +98,7 @@ func (c *Clients) attempts(plain policy.Facts, p Probe) []attempt {
 
 // holdsForUnknownClients reports whether two of the unknown clients of one address family pass a test, and stops at the
 // second. A single one might be in a trusted network by chance.
-func (p Probe) holdsForUnknownClients(test func(netip.Addr) bool) bool {
+func (p RelayProbe) holdsForUnknownClients(test func(netip.Addr) bool) bool {
 	families := unknownClients
 	if len(p.From) > 0 {
 		families = [][]netip.Addr{p.From}

@@ -7,9 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/access"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // Restrictions evaluates the Postfix restrictions that access tables and policy services can return instead of
@@ -41,7 +40,7 @@ func newReply(code int, enhanced, text string) mail.Reply {
 	return mail.Reply{Code: code, Enhanced: enhanced, Text: text}
 }
 
-const listed = "Rejected: listed on a DNS blocklist"
+const blocklistedText = "Rejected: listed on a DNS blocklist"
 
 // restrictions maps each name to its condition and its reply, with Postfix's default codes.
 var restrictions = map[string]restriction{
@@ -57,24 +56,24 @@ var restrictions = map[string]restriction{
 	"reject_unverified_recipient":     {`!rcpt.verified`, newReply(450, "4.1.1", "Recipient address verification failed")},
 	"reject_unverified_sender":        {`!sender.verified`, newReply(450, "4.1.7", "Sender address verification failed")},
 	"reject_plaintext_session":        {`!client.tls`, newReply(450, "4.7.1", "TLS is required")},
-	"reject_rbl_client":               {`dnsbl(%s, client.ip) != ""`, newReply(554, "5.7.1", listed)},
-	"reject_rhsbl_sender":             {`dnsbl(%s, sender.domain) != ""`, newReply(554, "5.7.1", listed)},
-	"reject_rhsbl_recipient":          {`dnsbl(%s, rcpt.domain) != ""`, newReply(554, "5.7.1", listed)},
-	"reject_rhsbl_helo":               {`dnsbl(%s, client.helo) != ""`, newReply(554, "5.7.1", listed)},
-	"reject_rhsbl_client":             {`dnsbl(%s, client.name) != ""`, newReply(554, "5.7.1", listed)},
-	"reject_rhsbl_reverse_client":     {`dnsbl(%s, client.name) != ""`, newReply(554, "5.7.1", listed)},
+	"reject_rbl_client":               {`dnsbl(%s, client.ip) != ""`, newReply(554, "5.7.1", blocklistedText)},
+	"reject_rhsbl_sender":             {`dnsbl(%s, sender.domain) != ""`, newReply(554, "5.7.1", blocklistedText)},
+	"reject_rhsbl_recipient":          {`dnsbl(%s, rcpt.domain) != ""`, newReply(554, "5.7.1", blocklistedText)},
+	"reject_rhsbl_helo":               {`dnsbl(%s, client.helo) != ""`, newReply(554, "5.7.1", blocklistedText)},
+	"reject_rhsbl_client":             {`dnsbl(%s, client.name) != ""`, newReply(554, "5.7.1", blocklistedText)},
+	"reject_rhsbl_reverse_client":     {`dnsbl(%s, client.name) != ""`, newReply(554, "5.7.1", blocklistedText)},
 	// No-ops: relaying is denied by default, and the protocol layer handles pipelining.
 	"reject_unauth_destination": {}, "defer_unauth_destination": {}, "reject_unauth_pipelining": {},
 }
 
-// permits maps each permit restriction to the condition that skips the remaining ones. Like OK, they do not
+// permitConditions maps each permit restriction to the condition that skips the remaining ones. Like OK, they do not
 // allow relaying.
-var permits = map[string]string{
+var permitConditions = map[string]string{
 	"permit": "true", "permit_sasl_authenticated": `client.login != ""`, "permit_tls_all_clientcerts": `client.certificate != ""`,
 }
 
 // apply evaluates the restrictions in words until one decides, and stores the result in a.
-func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *ruleResult) error {
+func (rs *Restrictions) apply(rule string, words []string, f *policy.Input, a *ruleResult) error {
 	try := false
 	for i := 0; i < len(words); i++ {
 		word := strings.ToLower(words[i])
@@ -108,7 +107,7 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *r
 
 // evalRestriction evaluates one restriction. It returns an action, or ends if the remaining restrictions are
 // to be skipped.
-func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *policy.Facts, a *ruleResult) (x access.Action, ends bool, err error) {
+func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *policy.Input, a *ruleResult) (x policy.Action, ends bool, err error) {
 	if isAction(word) {
 		x, err = policy.ParseAction(word)
 		return x, false, err
@@ -118,7 +117,7 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 		a.delay = min(a.delay+time.Duration(max(0, seconds))*time.Second, MaxDelay)
 		return x, false, err
 	}
-	if expr, ok := permits[word]; ok {
+	if expr, ok := permitConditions[word]; ok {
 		ends, err = rs.evalCondition(expr, f)
 		return x, ends, err
 	}
@@ -143,7 +142,7 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 }
 
 // evalCondition evaluates expr, compiling and caching it on first use.
-func (rs *Restrictions) evalCondition(expr string, f *policy.Facts) (bool, error) {
+func (rs *Restrictions) evalCondition(expr string, f *policy.Input) (bool, error) {
 	if rs == nil {
 		return false, fmt.Errorf("the restriction's condition %q cannot be evaluated at this stage of the SMTP session", expr)
 	}
@@ -173,7 +172,7 @@ func checkRestrictions(words []string) error {
 		switch {
 		case takesArgument(word):
 			i++
-		case known, isAction(word), word == "warn_if_reject", permits[word] != "":
+		case known, isAction(word), word == "warn_if_reject", permitConditions[word] != "":
 		case !strings.HasPrefix(word, "permit") || i < len(words)-1:
 			return unsupportedRestriction(word)
 		}

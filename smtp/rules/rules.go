@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // Rule is one rule of a policy stage.
@@ -109,7 +109,7 @@ type Step struct {
 // Decide evaluates rules until one ends the stage, updating f.Vars and f.Application as it goes. explain, if not
 // nil, receives the result of each rule. An error names the failing rule. A recipient that embeds another destination
 // is accepted only if the rules accept that destination too. A recipient is held only if the client may send to it.
-func Decide(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) {
+func Decide(rules []Rule, f *policy.Input, explain func(Step)) (Outcome, error) {
 	if HasEmbeddedDestination(f.Rcpt) {
 		return decideEmbedded(rules, f, explain)
 	}
@@ -121,7 +121,7 @@ func Decide(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) 
 
 // evaluate stores the rule's result in a and returns a, or returns nil if the rule does not match. It leaves f
 // unchanged.
-func (r *Rule) evaluate(f *policy.Facts, a *ruleResult) *ruleResult {
+func (r *Rule) evaluate(f *policy.Input, a *ruleResult) *ruleResult {
 	matches, err := r.If.Eval(f)
 	if err == nil && !matches {
 		return nil
@@ -163,7 +163,7 @@ func (r *ruleResult) makeProvisional() {
 }
 
 // fixedDecision returns the decision of a rule without a Verdict expression, from Do or Greylist.
-func (r *Rule) fixedDecision(f *policy.Facts) (policy.Decision, error) {
+func (r *Rule) fixedDecision(f *policy.Input) (policy.Decision, error) {
 	d := policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply}
 	if r.Greylist != nil {
 		greylisted, err := r.Greylist.decide(f)

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 type fixture struct {
@@ -55,7 +55,7 @@ func (b fixture) template(text string) *policy.Template {
 	return c
 }
 
-func (b fixture) decide(rules []Rule, f policy.Facts) Outcome {
+func (b fixture) decide(rules []Rule, f policy.Input) Outcome {
 	b.Helper()
 	o, err := Decide(rules, &f, nil)
 	if err != nil {
@@ -71,8 +71,8 @@ func TestFirstVerdictWins(t *testing.T) {
 		{Name: "slow", If: b.condition(`client.helo == "slow"`), Do: policy.Defer},
 		{Name: "bad", If: b.condition(`client.helo == "bad"`), Do: policy.Reject, Reply: mail.Reply{Code: 554, Enhanced: "5.7.0", Text: "Go"}},
 		{Name: "mark", If: b.condition(`client.helo != "plain"`), Effects: Effects{
-			Set: []Setting{{"helo", b.template("is ${client.helo}")}}, Delay: b.template("250ms"),
-			Add: []Field{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`client.helo == "worse" ? "X-Worse: yes" : ""`)}}, Remove: []string{"X-Old"},
+			Set: []Assignment{{"helo", b.template("is ${client.helo}")}}, Delay: b.template("250ms"),
+			Add: []HeaderField{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`client.helo == "worse" ? "X-Worse: yes" : ""`)}}, Remove: []string{"X-Old"},
 		}},
 		{Name: "worse", If: b.condition(`vars.helo == "is worse"`), Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "${client.helo}"}, Words: b.template("${client.helo} is not welcome")},
 		{Name: "table", If: b.condition(`client.helo.startsWith("says ")`), Verdict: b.text(`client.helo.substring(5)`)},
@@ -93,7 +93,7 @@ func TestFirstVerdictWins(t *testing.T) {
 		{"says ERROR:5.1.1:550 nobody", "10.20.0.1", "table", policy.Reject, "550 5.1.1 nobody"},
 		{"says HOLD", "10.20.0.1", "table", policy.Hold, ""},
 	} {
-		got := b.decide(rules, policy.Facts{Helo: test.helo, ClientIP: netip.MustParseAddr(test.ip)})
+		got := b.decide(rules, policy.Input{Helo: test.helo, ClientIP: netip.MustParseAddr(test.ip)})
 		if got.Rule != test.rule || got.Do != test.do || test.reply != "" && !strings.HasPrefix(got.Reply.String(), test.reply) {
 			t.Errorf("%s from %s: Decide() = %+v, want %q from rule %q", test.helo, test.ip, got, test.do, test.rule)
 		}
@@ -101,7 +101,7 @@ func TestFirstVerdictWins(t *testing.T) {
 			t.Errorf("%s: effects = %+v with delay %v, want one effect and 250ms except for slow and bad", test.helo, got.Said, got.Delay)
 		}
 	}
-	got := b.decide(rules, policy.Facts{Helo: "worse", ClientIP: netip.MustParseAddr("192.0.2.1")})
+	got := b.decide(rules, policy.Input{Helo: "worse", ClientIP: netip.MustParseAddr("192.0.2.1")})
 	want := []EvaluatedEffects{{Rule: "mark", Handling: mail.Handling{Vars: mail.Vars{{Name: "helo", Text: "is worse"}}, Add: []string{"X-Helo: worse", "X-Worse: yes"}, Remove: []string{"X-Old"}}}}
 	if !reflect.DeepEqual(got.Said, want) {
 		t.Errorf("effects = %+v, want %+v", got.Said, want)
@@ -111,7 +111,7 @@ func TestFirstVerdictWins(t *testing.T) {
 // A table or a policy service can add a header field without giving a verdict.
 func TestVerdictsAddFields(t *testing.T) {
 	b := newFixture(t)
-	f := policy.Facts{Helo: "one\nX-Two: 2"}
+	f := policy.Input{Helo: "one\nX-Two: 2"}
 	o := b.decide([]Rule{
 		{Name: "service", Verdict: b.text(`"PREPEND X-Greylist: delayed by " + client.helo`)},
 		{Name: "all", Do: policy.Accept},
@@ -126,14 +126,14 @@ func TestVerdictsAddFields(t *testing.T) {
 
 func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 	b := newFixture(t)
-	rules := []Rule{{Name: "mark", Effects: Effects{Add: []Field{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`"X-Login: " + client.login`)}}}}}
-	f := policy.Facts{Helo: "a\r\nBcc: b@example.com", Login: "x\r\n\r\nbody"}
+	rules := []Rule{{Name: "mark", Effects: Effects{Add: []HeaderField{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`"X-Login: " + client.login`)}}}}}
+	f := policy.Input{Helo: "a\r\nBcc: b@example.com", Login: "x\r\n\r\nbody"}
 	for _, field := range b.decide(rules, f).Said[0].Handling.Add {
 		if strings.ContainsAny(field, "\r\n") {
 			t.Errorf("added field = %q, want a single line", field)
 		}
 	}
-	rules[0].Effects.Add = []Field{{Written: b.template("${client.helo}: x")}}
+	rules[0].Effects.Add = []HeaderField{{Written: b.template("${client.helo}: x")}}
 	if _, err := Decide(rules, &f, nil); err == nil || !strings.Contains(err.Error(), "rule mark: headers_add") {
 		t.Errorf("Decide() with an untrusted field name: error = %v, want one about headers_add", err)
 	}
@@ -143,19 +143,19 @@ func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 func TestTrialAndFailingRulesHaveNoEffect(t *testing.T) {
 	b := newFixture(t)
 	broken := b.condition(`{"a": 1}[client.helo] == 1`)
-	set := Effects{Set: []Setting{{"x", b.template("1")}}}
+	set := Effects{Set: []Assignment{{"x", b.template("1")}}}
 	rules := []Rule{
 		{Name: "trial", Effects: set, Do: policy.Reject, Try: true},
 		{Name: "broken", If: broken, Effects: set, Do: policy.Reject, Skip: true},
 		{Name: "late", Effects: set, Verdict: b.text(`client.helo`), Skip: true},
 		{Name: "unset", If: b.condition(`vars.x == ""`), Do: policy.Accept},
 	}
-	got := b.decide(rules, policy.Facts{Helo: "no verdict"})
+	got := b.decide(rules, policy.Input{Helo: "no verdict"})
 	if got.Rule != "unset" || len(got.Said) > 0 || len(got.Notes) != 3 || got.Notes[0].Would.Do != policy.Reject || got.Notes[1].Err == nil || got.Notes[2].Err == nil {
 		t.Errorf("Decide() = %+v, want rule unset, no effects, one trial note and two error notes", got)
 	}
 	rules[1].Skip = false
-	if _, err := Decide(rules, &policy.Facts{}, nil); err == nil || !strings.HasPrefix(err.Error(), "rule broken: ") || errors.Unwrap(err) == nil {
+	if _, err := Decide(rules, &policy.Input{}, nil); err == nil || !strings.HasPrefix(err.Error(), "rule broken: ") || errors.Unwrap(err) == nil {
 		t.Errorf("Decide() error = %v, want a wrapped error that names the rule", err)
 	}
 }

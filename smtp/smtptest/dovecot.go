@@ -48,10 +48,10 @@ passdb {
 }
 `
 
-// DovecotSASL runs Dovecot's authentication service and returns its socket for Postfix. Each user is
+// StartDovecotSASL runs Dovecot's authentication service and returns its socket for StartPostfix. Each user is
 // "name:password". tokens is the introspection URL to which an OAuth token is appended (RFC 7662, by GET), or
 // "" to disable OAuth.
-func DovecotSASL(t testing.TB, tokens string, users ...string) string {
+func StartDovecotSASL(t testing.TB, tokens string, users ...string) string {
 	t.Helper()
 	server := requireRootProgram(t, "dovecot-core", "dovecot")
 	dir := sharedTempDir(t, "run")

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 const eximConf = `
@@ -69,7 +69,7 @@ begin authenticators
 %[7]s
 `
 
-// removeOverridden removes from conf the settings that overrides defines, since Exim rejects duplicates.
+// removeOverridden removes from conf the settings that overrides defines, since StartExim rejects duplicates.
 func removeOverridden(conf, overrides string) string {
 	for line := range strings.Lines(overrides) {
 		name, _, _ := strings.Cut(line, " =")
@@ -81,13 +81,13 @@ func removeOverridden(conf, overrides string) string {
 	return conf
 }
 
-// Exim starts an Exim that relays to relay (host:port), with CHUNKING if offered, and rejects no@them.example.
-// Debian's package conflicts with Postfix, so a copy of its files and the user Debian-exim are sufficient.
+// StartExim starts an StartExim that relays to relay (host:port), with CHUNKING if offered, and rejects no@them.example.
+// Debian's package conflicts with StartPostfix, so a copy of its files and the user Debian-exim are sufficient.
 // more[0] holds settings that override the defaults, and more[1] authenticators.
-func Exim(t testing.TB, relay string, more ...string) *Server {
+func StartExim(t testing.TB, relay string, more ...string) *ExternalServer {
 	t.Helper()
 	server := requireRootProgram(t, "exim4-daemon-light", "exim4")
-	testenv.User(t, "exim4-base", "Debian-exim")
+	testenv.RequireUser(t, "exim4-base", "Debian-exim")
 	dir := sharedTempDir(t, "spool", "log", "mail")
 	for _, subdir := range []string{"spool", "log", "mail"} {
 		if out, err := exec.Command("chown", "Debian-exim:Debian-exim", filepath.Join(dir, subdir)).CombinedOutput(); err != nil {
@@ -99,7 +99,7 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 	if relay != "" {
 		host, to, _ = net.SplitHostPort(relay)
 	}
-	port := testenv.Port(t)
+	port := testenv.ReservePort(t)
 	conf := filepath.Join(dir, "exim.conf")
 	more = append(more, "", "")
 	writeFile(t, conf, removeOverridden(eximConf, more[0]), dir, port, host, to, server, more[0], more[1])
@@ -112,7 +112,7 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 			}
 		}
 	})
-	s := &Server{Address: fmt.Sprintf("127.0.0.1:%d", port), Config: conf, inbox: filepath.Join(dir, "mail/new")}
+	s := &ExternalServer{Address: fmt.Sprintf("127.0.0.1:%d", port), Config: conf, inbox: filepath.Join(dir, "mail/new")}
 	awaitGreeting(t, s.Address)
 	return s
 }

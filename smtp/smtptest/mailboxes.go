@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 const mailboxesConf = `
@@ -93,9 +93,9 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 	const owner = 65534
 	d := &Mailboxes{UID: owner, program: requireRootProgram(t, "dovecot-core", "dovecot")}
 	for _, part := range []string{"imap", "lmtp", "pop3"} {
-		testenv.Program(t, "dovecot-"+part+"d", "/usr/lib/dovecot/"+part)
+		testenv.RequireProgram(t, "dovecot-"+part+"d", "/usr/lib/dovecot/"+part)
 	}
-	testenv.Python(t, "python3", "imaplib", "poplib")
+	testenv.RequirePython(t, "python3", "imaplib", "poplib")
 	dir := sharedTempDir(t, "run", "state", "mail")
 	d.Dir = filepath.Join(dir, "mail")
 	d.Socket = filepath.Join(dir, "run", "lmtp")
@@ -115,9 +115,9 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 			t.Fatal(err)
 		}
 	}
-	lmtp := testenv.Port(t)
-	d.imap = testenv.Port(t)
-	d.pop3 = testenv.Port(t)
+	lmtp := testenv.ReservePort(t)
+	d.imap = testenv.ReservePort(t)
+	d.pop3 = testenv.ReservePort(t)
 	d.Address = fmt.Sprintf("127.0.0.1:%d", lmtp)
 	d.conf = filepath.Join(dir, "dovecot.conf")
 	d.outputFile = filepath.Join(dir, "said")

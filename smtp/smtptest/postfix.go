@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 const postfixMain = `
@@ -62,10 +62,10 @@ anvil unix - - n - 1 anvil
 postlog unix-dgram n - n - 1 postlogd
 `
 
-// Override returns a Postfix configuration with settings replacing the lines for the same keys. Duplicates
-// must be avoided: every Postfix program warns about them, including the logger, which can deadlock on its own
+// OverridePostfixConfig returns a StartPostfix configuration with settings replacing the lines for the same keys. Duplicates
+// must be avoided: every StartPostfix program warns about them, including the logger, which can deadlock on its own
 // warning.
-func Override(config string, settings []string) string {
+func OverridePostfixConfig(config string, settings []string) string {
 	for _, line := range settings {
 		key, _, _ := strings.Cut(line, "=")
 		old := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(strings.TrimSpace(key)) + ` *=.*\n`)
@@ -74,9 +74,9 @@ func Override(config string, settings []string) string {
 	return config
 }
 
-// Postfix starts a Postfix that relays to relay (host:port, or "" for none) and rejects no@them.example.
+// StartPostfix starts a StartPostfix that relays to relay (host:port, or "" for none) and rejects no@them.example.
 // settings override the defaults.
-func Postfix(t testing.TB, relay string, settings ...string) *Server {
+func StartPostfix(t testing.TB, relay string, settings ...string) *ExternalServer {
 	t.Helper()
 	requireRootProgram(t, "postfix", "postfix")
 	dir := sharedTempDir(t, "etc", "queue", "data", "mail")
@@ -88,13 +88,13 @@ func Postfix(t testing.TB, relay string, settings ...string) *Server {
 	if host, port, err := net.SplitHostPort(relay); err == nil {
 		relay = "[" + host + "]:" + port
 	}
-	port := testenv.Port(t)
+	port := testenv.ReservePort(t)
 	conf := filepath.Join(dir, "etc")
-	writeFile(t, filepath.Join(conf, "main.cf"), "%s", Override(fmt.Sprintf(postfixMain, dir, relay), settings))
+	writeFile(t, filepath.Join(conf, "main.cf"), "%s", OverridePostfixConfig(fmt.Sprintf(postfixMain, dir, relay), settings))
 	writeFile(t, filepath.Join(conf, "master.cf"), postfixMaster, port)
 	stop := func() { _ = exec.Command("postfix", "-c", conf, "stop").Run() }
 	startProgram(t, filepath.Join(dir, "said"), stop, "postfix", "-c", conf, "start-fg")
-	s := &Server{Address: fmt.Sprintf("127.0.0.1:%d", port), Config: filepath.Join(conf, "main.cf"), inbox: filepath.Join(dir, "mail/inbox/new")}
+	s := &ExternalServer{Address: fmt.Sprintf("127.0.0.1:%d", port), Config: filepath.Join(conf, "main.cf"), inbox: filepath.Join(dir, "mail/inbox/new")}
 	awaitGreeting(t, s.Address)
 	return s
 }

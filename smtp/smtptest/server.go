@@ -15,8 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/certs"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // Domain is the domain that the servers deliver to their mailbox.
@@ -25,8 +24,8 @@ const Domain = "them.example"
 // waitTimeout limits how long a test waits for another program.
 const waitTimeout = 60 * time.Second
 
-// Server is a mail server that runs until the test ends.
-type Server struct {
+// ExternalServer is a mail server that runs until the test ends.
+type ExternalServer struct {
 	// Address is where it receives mail, host:port.
 	Address string
 	// Config is the path of its configuration file.
@@ -35,7 +34,7 @@ type Server struct {
 }
 
 // Arrivals waits until the mailbox has n messages and returns all of them, unordered, with LF line endings.
-func (s *Server) Arrivals(t testing.TB, n int) []string {
+func (s *ExternalServer) Arrivals(t testing.TB, n int) []string {
 	t.Helper()
 	var contents []string
 	waitUntil(t, fmt.Sprintf("%d messages in the mailbox", n), func() bool {
@@ -56,8 +55,8 @@ func (s *Server) Arrivals(t testing.TB, n int) []string {
 	return contents
 }
 
-// Body returns the body of a message with LF line endings.
-func Body(content string) string {
+// MessageBody returns the body of a message with LF line endings.
+func MessageBody(content string) string {
 	_, body, _ := strings.Cut(content, "\n\n")
 	return body
 }
@@ -66,8 +65,8 @@ func Body(content string) string {
 // root.
 func requireRootProgram(t testing.TB, debian, name string) string {
 	t.Helper()
-	testenv.Root(t, name+" of the Debian package "+debian+" runs its parts as users of their own")
-	return testenv.Program(t, debian, name)
+	testenv.RequireRoot(t, name+" of the Debian package "+debian+" runs its parts as users of their own")
+	return testenv.RequireProgram(t, debian, name)
 }
 
 // startProgram runs a program in the foreground until the test ends. end, if not nil, is called to stop it.
@@ -170,11 +169,11 @@ func isListening(t testing.TB, socket string) bool {
 	return true
 }
 
-// Pair writes a self-signed certificate for name and its key as PEM files that the servers can read, and
+// WriteKeyPair writes a self-signed certificate for name and its key as PEM files that the servers can read, and
 // returns their paths.
-func Pair(t testing.TB, name string) (cert, key string) {
+func WriteKeyPair(t testing.TB, name string) (cert, key string) {
 	t.Helper()
-	issued := certs.SelfSigned(t, name, "127.0.0.1")
+	issued := testenv.SelfSignedCert(t, name, "127.0.0.1")
 	secret, err := x509.MarshalECPrivateKey(issued.Key.(*ecdsa.PrivateKey))
 	if err != nil {
 		t.Fatal(err)

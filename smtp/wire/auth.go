@@ -21,8 +21,8 @@ const (
 	maxFailures  = 4
 )
 
-// external is the SASL mechanism of clients that are identified without a password.
-const external = "EXTERNAL"
+// mechanismExternal is the SASL mechanism of clients that are identified without a password.
+const mechanismExternal = "EXTERNAL"
 
 // Login returns the authenticated user, or "". Neither RSET nor EHLO clears it.
 func (c *Conn) Login() string { return c.login }
@@ -36,7 +36,7 @@ func (c *Conn) LoggedIn() time.Time { return c.since }
 // Identify sets the login of a client that is known without a password. It must be called before Serve.
 func (c *Conn) Identify(login string) {
 	c.login = login
-	c.mechanism = external
+	c.mechanism = mechanismExternal
 }
 
 // AllowPlaintextAuth lets the client authenticate without TLS, unless Options.RequireTLS is set. It must be called
@@ -79,7 +79,7 @@ func (c *Conn) auth(arg string) {
 		mechanism, initial, _ := strings.Cut(arg, " ")
 		initial = strings.Trim(initial, " ")
 		c.mechanism = strings.ToUpper(mechanism)
-		if c.mechanism == external {
+		if c.mechanism == mechanismExternal {
 			c.authExternal(initial)
 		} else if name, password, ok := c.readCredentials(initial); ok {
 			c.checkPassword(name, password)

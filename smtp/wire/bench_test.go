@@ -115,7 +115,7 @@ func cpuTime() time.Duration {
 }
 
 func benchReader() *reader {
-	return &reader{before: func() error { return nil }, buf: make([]byte, largeBuffer)}
+	return &reader{before: func() error { return nil }, buf: make([]byte, largeBufferBytes)}
 }
 
 // repeated is a connection that delivers the same message endlessly.

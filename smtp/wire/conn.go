@@ -16,8 +16,7 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/system/transcript"
-	"quorumta/smtp/wire/parameter"
+	"quorumta/telemetry/transcript"
 )
 
 var (
@@ -75,12 +74,12 @@ type hello struct {
 
 // transaction is the protocol state of the mail transaction.
 type transaction struct {
-	open         bool                       // MAIL was accepted
-	utf8         bool                       // MAIL had SMTPUTF8
-	recipients   int                        // accepted
-	declaredSize int64                      // SIZE, even if MAIL was rejected
-	params       parameter.ExtraMailOptions // from the latest MAIL
-	offers       parameter.Offers           // extensions offered at that time
+	open         bool             // MAIL was accepted
+	utf8         bool             // MAIL had SMTPUTF8
+	recipients   int              // accepted
+	declaredSize int64            // SIZE, even if MAIL was rejected
+	params       ExtraMailOptions // from the latest MAIL
+	offers       Offers           // extensions offered at that time
 }
 
 // readWait describes the current wait for input, from which read deadlines are computed.
@@ -104,7 +103,7 @@ type drainGate struct {
 func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 	conn, socket := wrapSocket(conn)
 	c := &Conn{o: o, ctx: ctx, conn: conn}
-	c.in = reader{src: conn, socket: socket, before: c.beforeRead, pools: &o.buffers, smallSize: max(smallBuffer, o.MaxCommand)}
+	c.in = reader{src: conn, socket: socket, before: c.beforeRead, pools: &o.buffers, smallSize: max(smallBufferBytes, o.MaxCommand)}
 	c.out = replyWriter{conn: conn}
 	c.gate = drainGate{conn: conn, idle: true}
 	c.transcript.Session = transcript.FromContext(ctx)
@@ -117,7 +116,7 @@ func NewReplayConn(ctx context.Context, login string) *Conn {
 }
 
 // ExtraMailOptions returns the MAIL parameters that MailOptions lacks. They are set before the session's Mail is called.
-func (c *Conn) ExtraMailOptions() parameter.ExtraMailOptions { return c.tx.params }
+func (c *Conn) ExtraMailOptions() ExtraMailOptions { return c.tx.params }
 
 // Context returns a context that ends when the server aborts the connection.
 func (c *Conn) Context() context.Context { return c.ctx }
@@ -138,7 +137,7 @@ func (c *Conn) Drain() {
 	}
 	until := time.Unix(1, 0)
 	if !c.gate.idle {
-		until = time.Now().Add(min(c.o.Idle, drainingIdle))
+		until = time.Now().Add(min(c.o.Idle, drainingIdleTimeout))
 	}
 	_ = c.gate.conn.SetReadDeadline(until) // affects a read in progress
 }
@@ -259,7 +258,7 @@ func (c *Conn) handleReadError(err error) bool {
 	switch {
 	case errors.Is(err, errDraining), c.gate.drainingBetween() && errors.Is(err, os.ErrDeadlineExceeded):
 		c.replyStatus(421, 4, 3, 2, c.o.Hostname+" is shutting down, try another server")
-	case errors.Is(err, errEndless):
+	case errors.Is(err, errEndlessLine):
 		c.replyStatus(500, 5, 5, 2, "Line too long, closing")
 	case errors.Is(err, errSlow):
 		c.replyStatus(421, 4, 4, 2, "Data rate too low, closing")
@@ -337,7 +336,7 @@ func (c *Conn) beforeRead() error {
 	}
 	timeout := c.o.Idle
 	if c.gate.draining {
-		timeout = min(timeout, drainingIdle)
+		timeout = min(timeout, drainingIdleTimeout)
 	}
 	deadline := c.wait.since.Add(timeout)
 	if c.wait.content {

@@ -9,15 +9,15 @@ import (
 // errExcessData means that a rejected message continues far beyond the size limit. The connection is closed.
 var errExcessData = errors.New("the client keeps sending data for a message that has been rejected")
 
-// ownClientExcess is how many more bytes of a rejected message are read from one of our own clients.
-const ownClientExcess = 1 << 30
+// maxOwnClientExcessBytes is how many more bytes of a rejected message are read from one of our own clients.
+const maxOwnClientExcessBytes = 1 << 30
 
 // discardLimit returns how much of a rejected message is read. A client sees the reply only after it has sent the whole
 // message, so a scanner that is cut off reports a network error instead of the size limit.
 func (c *Conn) discardLimit() int64 {
-	limit := 2*c.o.MaxMessage + largeBuffer
+	limit := 2*c.o.MaxMessage + largeBufferBytes
 	if c.session != nil && c.session.IsOwnClient() {
-		limit += ownClientExcess
+		limit += maxOwnClientExcessBytes
 	}
 	return limit
 }
@@ -158,7 +158,7 @@ func (v *contentValidator) checkSizeAndNUL(p []byte) {
 		v.fail(tooBig)
 	}
 	if bytes.IndexByte(p, 0) >= 0 {
-		v.fail(nul)
+		v.fail(nulByte)
 	}
 }
 
@@ -171,7 +171,7 @@ func (v *contentValidator) checkEnd() {
 
 // fail records f unless there is an earlier fault.
 func (v *contentValidator) fail(f protocolError) {
-	if v.violation == noError && !(v.repaired && (f == bareCR || f == nul)) {
+	if v.violation == noError && !(v.repaired && (f == bareCR || f == nulByte)) {
 		v.violation = f
 	}
 }

@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"quorumta/smtp/wire/parameter"
 )
 
 const (
@@ -106,7 +104,7 @@ func TestSTARTTLSAndAUTHAreNeverTheLastExtension(t *testing.T) {
 			{true, true, true, []string{"AUTH "}},
 		} {
 			o := testOptions(&recorder{})
-			o.Offers = func(context.Context) parameter.Offers { return parameter.Offers{Withheld: withheld} }
+			o.Offers = func(context.Context) Offers { return Offers{Withheld: withheld} }
 			if x.startTLS {
 				o.TLS = &tls.Config{}
 			}

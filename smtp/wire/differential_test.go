@@ -50,7 +50,7 @@ func FuzzBesideTextproto(f *testing.F) {
 // Postfix accepts bare LF as a line ending. For input that we accept, it must get the same content and see no
 // additional message.
 func TestRepliesComparedWithPostfix(t *testing.T) {
-	postfix := smtptest.Postfix(t, "")
+	postfix := smtptest.StartPostfix(t, "")
 	const streams = 100
 	ours, clean, sent := map[int][]string{}, map[int]bool{}, 0
 	random := rand.New(rand.NewPCG(1, 2))

@@ -16,10 +16,10 @@ const (
 	clientTimeout = 10 * time.Minute
 )
 
-// ErrGone is the cancellation cause of the context that WatchDisconnect returns.
-var ErrGone = errors.New("the client disconnected or stopped waiting")
+// ErrClientGone is the cancellation cause of the context that WatchDisconnect returns.
+var ErrClientGone = errors.New("the client disconnected or stopped waiting")
 
-// WatchDisconnect returns a context that is canceled with ErrGone soon after the waiting client disconnects, or after
+// WatchDisconnect returns a context that is canceled with ErrClientGone soon after the waiting client disconnects, or after
 // clientTimeout. Once stop has returned, WatchDisconnect does not cancel it. ctx retains it, so the caller must
 // cancel ctx when the message is finished.
 func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, stop func()) {
@@ -40,7 +40,7 @@ func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, s
 			return
 		}
 		if (pollSocket && c.in.socket.peerClosed(secure)) || time.Now().After(until) {
-			cancel(ErrGone)
+			cancel(ErrClientGone)
 			return
 		}
 		timer.Reset(disconnectPollInterval)

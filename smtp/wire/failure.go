@@ -8,7 +8,7 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/system/transcript"
+	"quorumta/telemetry/transcript"
 )
 
 // exchange is a verb, as in Options.Observe, and the code of its reply.
@@ -65,7 +65,7 @@ func (c *Conn) trackReply(code int, enhanced gosmtp.EnhancedCode, text string) {
 		p.reported = false
 		p.firstError = ""
 	case code < 400, p.firstError != "": // only the first error is recorded
-	case p.accepted && stages[c.current.verb] == "": // some devices send an empty line after the dot
+	case p.accepted && stageByVerb[c.current.verb] == "": // some devices send an empty line after the dot
 	case c.transcript.foreignReply: // a filter may quote an unknown command
 		p.firstError = formatReply(code, enhanced, transcript.KnownWords(text))
 	default:
@@ -79,9 +79,9 @@ func (c *Conn) reportEnd() {
 	if c.in.clientHello && c.tls == nil {
 		c.reportHandshakeFailure(errUnexpectedTLS)
 	}
-	failure := Refusal{Stage: "tls", Reply: c.progress.handshake}
+	failure := Rejection{Stage: "tls", Reply: c.progress.handshake}
 	if cause := c.failureCause(); failure.Reply == "" && cause != "" {
-		failure = Refusal{Stage: "session", Reply: cause + c.progress.describe()}
+		failure = Rejection{Stage: "session", Reply: cause + c.progress.describe()}
 	}
 	if failure.Reply == "" {
 		c.transcript.Add(transcript.Note, "connection closed")
@@ -115,7 +115,7 @@ func (c *Conn) failureCause() string {
 		return p.firstError
 	case p.readError == nil:
 		return ""
-	case errors.Is(p.readError, errEndless):
+	case errors.Is(p.readError, errEndlessLine):
 		return "A command line was too long"
 	case c.tx.open:
 		return ending + " before the message"

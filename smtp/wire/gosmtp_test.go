@@ -8,7 +8,7 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/test/nexthop"
+	"quorumta/smtp/smtptest"
 )
 
 // These tests show the limitations of go-smtp for which docs/internals/design.md prefers our own protocol code. If an
@@ -17,7 +17,7 @@ import (
 // runGoSMTPSession sends input to go-smtp's server, and returns its replies and the content that it has accepted.
 func runGoSMTPSession(t *testing.T, input string) (replies, content string) {
 	t.Helper()
-	server := &nexthop.Server{}
+	server := &smtptest.NextHop{}
 	conn, err := net.Dial("tcp", server.Start(t))
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestGoSMTPServerMisreadsLineEndings(t *testing.T) {
 }
 
 func TestGoSMTPClientLacksPipeliningAndChunking(t *testing.T) {
-	client, err := gosmtp.Dial(new(nexthop.Server).Start(t))
+	client, err := gosmtp.Dial(new(smtptest.NextHop).Start(t))
 	if err != nil {
 		t.Fatal(err)
 	}

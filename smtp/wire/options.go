@@ -7,8 +7,6 @@ import (
 	"time"
 
 	gosmtp "github.com/emersion/go-smtp"
-
-	"quorumta/smtp/wire/parameter"
 )
 
 // Backend creates sessions.
@@ -51,7 +49,7 @@ type Options struct {
 	// Certified, if not nil, returns the login that a client certificate grants through AUTH EXTERNAL, or "".
 	Certified func(*tls.ConnectionState) (login string)
 	// Offers, if not nil, returns the client-specific extensions for a connection's context.
-	Offers func(context.Context) parameter.Offers
+	Offers func(context.Context) Offers
 	// Meet, if not nil, decides how to greet a client. With implicit TLS it is called after the handshake.
 	Meet func(*Conn) Greeting
 	// Now is the wall clock (default time.Now).
@@ -76,10 +74,10 @@ type Options struct {
 	// greeting, "DOT" for the reply to content, or "?".
 	Observe func(verb string, code int)
 	// Refused, if not nil, is called on the connection's goroutine for each reply that rejects or defers mail.
-	Refused func(*Conn, Refusal)
+	Refused func(*Conn, Rejection)
 	// Failed, if not nil, is called on the connection's goroutine at the end of a connection that failed for another
 	// reason. The stage is tls or session, and Reply holds the cause.
-	Failed func(*Conn, Refusal)
+	Failed func(*Conn, Rejection)
 	// Log receives session panics and failed handshakes (default slog.Default).
 	Log *slog.Logger
 
@@ -92,8 +90,8 @@ const (
 	handshakeTimeout = 30 * time.Second
 	// writeTimeout limits a write of replies.
 	writeTimeout = time.Minute
-	// drainingIdle caps Idle while the server is draining.
-	drainingIdle = 30 * time.Second
+	// drainingIdleTimeout caps Idle while the server is draining.
+	drainingIdleTimeout = 30 * time.Second
 )
 
 // minRate returns MinRate or its default.
@@ -116,9 +114,9 @@ func (o *Options) greeting() string {
 func (o *Options) mayRequireTLS() bool { return o.MayRequireTLS != nil && o.MayRequireTLS() }
 
 // offers returns the result of Offers, or the zero value if it is nil.
-func (o *Options) offers(ctx context.Context) parameter.Offers {
+func (o *Options) offers(ctx context.Context) Offers {
 	if o.Offers == nil {
-		return parameter.Offers{}
+		return Offers{}
 	}
 	return o.Offers(ctx)
 }

@@ -9,7 +9,7 @@ const (
 	noError protocolError = iota
 	bareLF
 	bareCR
-	nul
+	nulByte
 	longLine
 	tooBig
 	smuggled
@@ -22,7 +22,7 @@ const (
 var errorReplies = [...]gosmtp.SMTPError{
 	bareLF:     {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 5, 2}, Message: "Message contains a bare LF; lines must end with CR LF (RFC 5321, 2.3.8)"},
 	bareCR:     {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 5, 2}, Message: "Message contains a bare CR; lines must end with CR LF (RFC 5321, 2.3.8)"},
-	nul:        {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "Message contains a NUL byte"},
+	nulByte:    {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "Message contains a NUL byte"},
 	longLine:   {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "Message contains a line that is too long"},
 	tooBig:     {Code: 552, EnhancedCode: gosmtp.EnhancedCode{5, 3, 4}, Message: "Message exceeds the size limit"},
 	smuggled:   {Code: 521, EnhancedCode: gosmtp.EnhancedCode{5, 5, 2}, Message: "Invalid line endings around a lone dot (possible SMTP smuggling); closing"},

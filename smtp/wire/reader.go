@@ -13,22 +13,22 @@ import (
 )
 
 const (
-	// smallBuffer is the buffer size for commands, unless MaxCommand is larger.
-	smallBuffer = 4 << 10
-	// largeBuffer is the buffer size for content.
-	largeBuffer = 64 << 10
+	// smallBufferBytes is the buffer size for commands, unless MaxCommand is larger.
+	smallBufferBytes = 4 << 10
+	// largeBufferBytes is the buffer size for content.
+	largeBufferBytes = 64 << 10
 	// maxSkipFactor is the multiple of its limit after which an overlong line is no longer skipped.
 	maxSkipFactor = 32
 )
 
 // Command line errors. errBareLF, errBareCR, errNUL and errTooLong leave the reader after the line.
 var (
-	errBareLF   = errors.New("line ends with a bare LF")
-	errBareCR   = errors.New("line contains a bare CR")
-	errNUL      = errors.New("line contains a NUL byte")
-	errTooLong  = errors.New("a line is too long")
-	errEndless  = errors.New("a line is too long and has no line ending")
-	errNoBuffer = errors.New("the read buffer of the SMTP connection is full")
+	errBareLF      = errors.New("line ends with a bare LF")
+	errBareCR      = errors.New("line contains a bare CR")
+	errNUL         = errors.New("line contains a NUL byte")
+	errTooLong     = errors.New("a line is too long")
+	errEndlessLine = errors.New("a line is too long and has no line ending")
+	errNoBuffer    = errors.New("the read buffer of the SMTP connection is full")
 )
 
 // buffers holds the pools that readers share.
@@ -183,7 +183,7 @@ func (r *reader) release() {
 // useLargeBuffer switches to a large buffer for content.
 func (r *reader) useLargeBuffer() {
 	if !r.large {
-		r.swapBuffer(&r.pools.large, largeBuffer)
+		r.swapBuffer(&r.pools.large, largeBufferBytes)
 		r.large = true
 	}
 }
@@ -252,7 +252,7 @@ func (r *reader) lineLimit(b []byte, limit int) int {
 	return limit
 }
 
-// skipLine discards an overlong line and returns errTooLong, or errEndless if it does not end.
+// skipLine discards an overlong line and returns errTooLong, or errEndlessLine if it does not end.
 func (r *reader) skipLine(limit int) error {
 	for skipped := 0; skipped < limit*maxSkipFactor; {
 		b := r.buffered()
@@ -266,7 +266,7 @@ func (r *reader) skipLine(limit int) error {
 			return err
 		}
 	}
-	return errEndless
+	return errEndlessLine
 }
 
 // checkLine strips the line ending from b, and rejects bare LF, bare CR and NUL. With errBareCR and errNUL it also

@@ -7,8 +7,8 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 )
 
-// Refusal describes a reply that rejected or deferred a client's mail.
-type Refusal struct {
+// Rejection describes a reply that rejected or deferred a client's mail.
+type Rejection struct {
 	// Stage is connect, ehlo, auth, mail, rcpt or data.
 	Stage string
 	// Address is the path of MAIL or RCPT as the client wrote it, or "<>" for the null sender.
@@ -20,8 +20,8 @@ type Refusal struct {
 	Size int64
 }
 
-// stages maps the verbs whose rejections are reported to their stage.
-var stages = map[string]string{
+// stageByVerb maps the verbs whose rejections are reported to their stage.
+var stageByVerb = map[string]string{
 	"CONNECT": "connect", "EHLO": "ehlo", "HELO": "ehlo", "AUTH": "auth", "MAIL": "mail", "RCPT": "rcpt", "DATA": "data", "BDAT": "data", "DOT": "data",
 }
 
@@ -32,7 +32,7 @@ func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text stri
 	if code < 400 || code == 503 || tooMany || c.o.Refused == nil {
 		return
 	}
-	r := Refusal{Stage: stages[c.current.verb], Reply: formatReply(code, enhanced, text)}
+	r := Rejection{Stage: stageByVerb[c.current.verb], Reply: formatReply(code, enhanced, text)}
 	if r.Stage == "" || (r.Stage == "data" && c.tx.recipients == 0) {
 		return
 	}

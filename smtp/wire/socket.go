@@ -18,8 +18,8 @@ type socket struct {
 	fd  int // set during raw.Read, otherwise noFD
 }
 
-// Secure wraps conn in server-side implicit TLS, for NewConn.
-func Secure(conn net.Conn, config *tls.Config) *tls.Conn {
+// WrapTLS wraps conn in server-side implicit TLS, for NewConn.
+func WrapTLS(conn net.Conn, config *tls.Config) *tls.Conn {
 	conn, _ = wrapSocket(conn)
 	return tls.Server(conn, config)
 }

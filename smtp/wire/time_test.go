@@ -131,8 +131,8 @@ func TestDrainInterruptsIdleConnections(t *testing.T) {
 		p.write(begin4)
 		synctest.Wait()
 		c.Drain()
-		if got, after := p.end(); got != opened+"421/4.4.2" || after > drainingIdle {
-			t.Errorf("slow client: got %s after %v, want 421/4.4.2 within %v", got, after, drainingIdle)
+		if got, after := p.end(); got != opened+"421/4.4.2" || after > drainingIdleTimeout {
+			t.Errorf("slow client: got %s after %v, want 421/4.4.2 within %v", got, after, drainingIdleTimeout)
 		}
 	})
 }

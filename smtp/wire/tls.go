@@ -12,7 +12,7 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/system/transcript"
+	"quorumta/telemetry/transcript"
 )
 
 // startTLS handles STARTTLS (RFC 3207). It resets the connection to its state after the greeting.
@@ -89,9 +89,9 @@ func (c *Conn) AssumeTLS(state *tls.ConnectionState) {
 	c.in.logins = c.authAvailable()
 }
 
-// Refuse sends a 421 reply and closes conn, within timeout. Only a *tls.Conn can block, for its handshake; a
+// RejectConnection sends a 421 reply and closes conn, within timeout. Only a *tls.Conn can block, for its handshake; a
 // plaintext reply fits in the socket buffer.
-func Refuse(conn net.Conn, code gosmtp.EnhancedCode, text string, timeout time.Duration) {
+func RejectConnection(conn net.Conn, code gosmtp.EnhancedCode, text string, timeout time.Duration) {
 	w := replyWriter{}
 	w.add(421, code, text)
 	_ = conn.SetDeadline(time.Now().Add(timeout))

@@ -7,8 +7,8 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/system/transcript"
 	"quorumta/mail"
+	"quorumta/telemetry/transcript"
 )
 
 // transcriber describes a connection's commands and replies to a transcript. A command is rebuilt from the parts
@@ -79,7 +79,7 @@ func describeArgument(cmd *command) string {
 // isKnownMechanism reports whether name is a SASL mechanism that mail clients use.
 func isKnownMechanism(name string) bool {
 	return slices.Contains([]string{
-		"PLAIN", "LOGIN", external, "CRAM-MD5", "DIGEST-MD5", "NTLM", "GSSAPI", "XOAUTH2", "OAUTHBEARER", "SCRAM-SHA-1", "SCRAM-SHA-256",
+		"PLAIN", "LOGIN", mechanismExternal, "CRAM-MD5", "DIGEST-MD5", "NTLM", "GSSAPI", "XOAUTH2", "OAUTHBEARER", "SCRAM-SHA-1", "SCRAM-SHA-256",
 	}, name)
 }
 

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/system/transcript"
+	"quorumta/telemetry/transcript"
 )
 
 // transcribe plays input, in which "|" ends a line, and returns its transcript and reported failures. The backend's
@@ -37,8 +37,8 @@ func transcribe(t *testing.T, selector transcript.Selector, input string, prepar
 		}
 		return name, nil
 	}
-	o.Refused = func(*Conn, Refusal) {}
-	o.Failed = func(_ *Conn, f Refusal) { failures += f.Stage + ": " + f.Reply }
+	o.Refused = func(*Conn, Rejection) {}
+	o.Failed = func(_ *Conn, f Rejection) { failures += f.Stage + ": " + f.Reply }
 	ctx := transcript.NewContext(t.Context(), r.Open(transcript.Peer{Addr: netip.MustParseAddrPort("192.0.2.7:0"), Listener: "mx"}))
 	c := NewConn(ctx, &scripted{in: []byte(strings.ReplaceAll(input, "|", "\r\n")), step: 7}, o)
 	prepare(c)
@@ -110,7 +110,7 @@ func TestHealthCheckIsNotAnEarlyTalker(t *testing.T) {
 		records := 0
 		o := testOptions(&recorder{})
 		o.Meet = func(*Conn) Greeting { return Greeting{Silence: time.Minute} }
-		o.Refused = func(*Conn, Refusal) { records++ }
+		o.Refused = func(*Conn, Rejection) { records++ }
 		o.Failed = o.Refused
 		runSession(input, 100, o)
 		if records != want {

@@ -7,8 +7,6 @@ import (
 	"strings"
 
 	gosmtp "github.com/emersion/go-smtp"
-
-	"quorumta/smtp/wire/parameter"
 )
 
 // handle dispatches one command. Each handler checks its own preconditions.
@@ -139,7 +137,7 @@ func (c *Conn) extensions() []string {
 }
 
 // offers returns the client-specific extensions for this connection.
-func (c *Conn) offers() parameter.Offers {
+func (c *Conn) offers() Offers {
 	offers := c.o.offers(c.ctx)
 	offers.Auth = c.authAvailable() || c.tolerant
 	if c.allowsBareLF() {
@@ -167,7 +165,7 @@ func (c *Conn) mail(arg string) {
 		return
 	}
 	offers := c.offers()
-	opts, params, refused := parameter.Mail(rest, offers, c.o.now())
+	opts, params, refused := ParseMailParameters(rest, offers, c.o.now())
 	if refused != nil {
 		c.replyError(refused)
 		return
@@ -175,7 +173,7 @@ func (c *Conn) mail(arg string) {
 	c.tx.declaredSize = opts.Size
 	switch {
 	case opts.RequireTLS && (c.tls == nil || !c.o.mayRequireTLS()):
-		c.replyError(parameter.Unknown())
+		c.replyError(unknownParameterReply())
 		return
 	case !opts.UTF8 && c.lacksSMTPUTF8(from, rest, offers):
 		c.replyError(needsUTF8.reply())
@@ -209,7 +207,7 @@ func (c *Conn) rcpt(arg string) {
 		c.replyStatus(452, 4, 5, 3, "Too many recipients, send the rest in another transaction")
 		return
 	}
-	opts, refused := parameter.Rcpt(rest, c.tx.offers)
+	opts, refused := ParseRcptParameters(rest, c.tx.offers)
 	switch {
 	case refused != nil:
 		c.replyError(refused)
@@ -228,7 +226,7 @@ func (c *Conn) rcpt(arg string) {
 
 // lacksSMTPUTF8 reports whether MAIL or RCPT must be rejected because the transaction did not declare SMTPUTF8.
 // A tolerated client may omit the parameter unless the extension is withheld from it.
-func (c *Conn) lacksSMTPUTF8(address, parameters string, offers parameter.Offers) bool {
+func (c *Conn) lacksSMTPUTF8(address, parameters string, offers Offers) bool {
 	return !isASCII(parameters) || (!isASCII(address) && (!c.tolerant || offers.Withholds("SMTPUTF8")))
 }
 

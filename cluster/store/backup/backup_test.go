@@ -13,21 +13,21 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"quorumta/cluster/store/stream"
+	"quorumta/cluster/store/snapshot"
 )
 
 var made = time.Date(2026, 11, 23, 15, 0, 0, 0, time.UTC)
 
 // fake is a Source with the given number of pairs.
 type fake struct {
-	header stream.Header
+	header snapshot.Header
 	pairs  int
 	wrong  func([]byte) []byte // corrupts the stream, if not nil
 }
 
 func (f fake) bytes() []byte {
 	var b bytes.Buffer
-	w := stream.NewWriter(&b, f.header)
+	w := snapshot.NewWriter(&b, f.header)
 	for i := range f.pairs {
 		_ = w.Pair(fmt.Appendf(nil, "%08d", i), bytes.Repeat([]byte{byte(i)}, i))
 	}
@@ -48,7 +48,7 @@ func (f fake) WriteTo(w io.Writer) (int64, error) {
 }
 
 func shard(n uint16, pairs int) fake {
-	return fake{header: stream.Header{Cluster: "c1", Shard: n, Applied: 100 * uint64(n), Term: 3}, pairs: pairs}
+	return fake{header: snapshot.Header{Cluster: "c1", Shard: n, Applied: 100 * uint64(n), Term: 3}, pairs: pairs}
 }
 
 func write(t testing.TB, sources ...Source) ([]byte, []Section) {

@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 // chunkSize is the amount of an attachment that is encrypted at a time, in bytes.

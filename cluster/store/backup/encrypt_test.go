@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/internal/system/encryption"
+	"quorumta/internal/encryption"
 )
 
 // text is a Source with fixed content.
@@ -17,7 +17,7 @@ func (s text) Size() (int64, error)               { return int64(len(s)), nil }
 func (s text) WriteTo(w io.Writer) (int64, error) { return bytes.NewReader(s).WriteTo(w) }
 
 func TestEncryptedBackupNamesItsKeysAndHidesItsAttachment(t *testing.T) {
-	ring, err := encryption.ParseRing([]byte(encryption.Generate()))
+	ring, err := encryption.ParseRing([]byte(encryption.GenerateKey()))
 	if err != nil {
 		t.Fatal(err)
 	}

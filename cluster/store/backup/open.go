@@ -5,18 +5,18 @@ import (
 	"hash/crc32"
 	"io"
 
-	"quorumta/cluster/store/stream"
+	"quorumta/cluster/store/snapshot"
 )
 
 // Open returns a backup's header and an index of each shard, for random access without restoring it. It
 // detects truncation. An index panics with an error when it reads damaged data; only Verify finds all damage.
-func Open(r io.ReaderAt, size int64) (Header, []*stream.Index, error) {
+func Open(r io.ReaderAt, size int64) (Header, []*snapshot.Index, error) {
 	in, err := NewReader(io.NewSectionReader(r, 0, size))
 	if err != nil {
 		return Header{}, nil, err
 	}
 	at := in.start
-	var shards []*stream.Index
+	var shards []*snapshot.Index
 	for {
 		head := make([]byte, sectionSize+sumSize)
 		if _, err := r.ReadAt(head, at); err != nil {
@@ -34,7 +34,7 @@ func Open(r io.ReaderAt, size int64) (Header, []*stream.Index, error) {
 		if head[0] != sectionTag || sum != crc32.Checksum(head[:sectionSize], castagnoli) || length > uint64(size-at) {
 			return in.header, nil, badf("section %d is truncated or damaged", len(shards)+1)
 		}
-		x, err := stream.NewIndex(io.NewSectionReader(r, at, int64(length)), int64(length))
+		x, err := snapshot.NewIndex(io.NewSectionReader(r, at, int64(length)), int64(length))
 		if err != nil {
 			return in.header, nil, badf("section %d: %w", len(shards)+1, err)
 		}

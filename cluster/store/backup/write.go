@@ -13,9 +13,8 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/cluster/store/stream"
-	"quorumta/cluster/store/throttle"
-	"quorumta/internal/system/encryption"
+	"quorumta/cluster/store/snapshot"
+	"quorumta/internal/encryption"
 )
 
 const (
@@ -68,10 +67,10 @@ type Options struct {
 
 // Section describes one shard in a backup.
 type Section struct {
-	stream.Header
+	snapshot.Header
 	// Size is the length of the stream in bytes.
 	Size int64
-	// Pairs is the number of keys, and Digest the stream.Digest of the pairs, as shown by `cluster digest
+	// Pairs is the number of keys, and Digest the snapshot.Digest of the pairs, as shown by `cluster digest
 	// --deep`.
 	Pairs  uint64
 	Digest [32]byte
@@ -88,7 +87,7 @@ type Writer struct {
 
 // NewWriter writes the header and returns a Writer. ctx applies to the whole backup.
 func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
-	out := &Writer{w: throttle.NewWriter(ctx, w, o.Rate), hash: sha256.New(), cluster: o.Cluster}
+	out := &Writer{w: snapshot.NewThrottledWriter(ctx, w, o.Rate), hash: sha256.New(), cluster: o.Cluster}
 	if len(o.Cluster) > math.MaxUint16 {
 		out.err = fmt.Errorf("cannot write the backup: the cluster ID has an invalid length (%d bytes)", len(o.Cluster))
 		return out
@@ -235,7 +234,7 @@ func (v *verifier) finish(err error) (Section, error) {
 
 // readSection verifies a whole stream and returns its header, pair count and digest.
 func readSection(r io.Reader) (s Section, err error) {
-	in := stream.NewReader(r)
+	in := snapshot.NewReader(r)
 	s.Header, err = in.Header()
 	if err != nil {
 		return s, err

@@ -2,7 +2,7 @@ package filesystem_test
 
 import (
 	"quorumta/cluster/store/filesystem"
-	"quorumta/internal/test/sim"
+	"quorumta/test/sim"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 
-	"quorumta/cluster/store/rows"
+	"quorumta/cluster/store/statedb"
 )
 
 // A completed blob file is evicted from the page cache and reads back intact.
@@ -81,7 +81,7 @@ func mincore(m, in []byte) error {
 func TestBulkWritesBypassPageCache(t *testing.T) {
 	dir := t.TempDir()
 	skipWithoutPages(t, dir)
-	files, err := rows.OpenFiles(vfs.Default, dir, 1<<30, 1000)
+	files, err := statedb.OpenFiles(vfs.Default, dir, 1<<30, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}

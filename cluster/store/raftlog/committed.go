@@ -12,9 +12,9 @@ import (
 // 8 BE each. Older versions ignore it, and it stays true whatever they do to the log.
 const committedKey = "Committed"
 
-// commitNote holds the last entry that is known to be committed. Raft does not store that, and the state is
+// commitRecord holds the last entry that is known to be committed. Raft does not store that, and the state is
 // flushed only every few seconds, so without it a crash would make committed entries look replaceable.
-type commitNote struct {
+type commitRecord struct {
 	mu          sync.Mutex // guards the rest
 	index, term uint64
 	written     uint64 // the index that was last added to a batch

@@ -22,9 +22,9 @@ import (
 // unset. extension is the length of ext, and data is the rest. There is no checksum, because Pebble's blocks
 // and WAL have their own.
 const (
-	inline    = 1
-	external  = 2
-	fixedSize = 1 + 1 + 8 + 8
+	formatInline   = 1
+	formatExternal = 2
+	fixedSize      = 1 + 1 + 8 + 8
 
 	refSize = 4 + len(Ref{})
 )
@@ -55,8 +55,8 @@ func dataChecksum(l *raft.Log) uint64 {
 	return sum
 }
 
-// ErrDecode means that the bytes are not an entry, or were written by a newer version.
-var ErrDecode = errors.New("a Raft log entry cannot be decoded")
+// errDecode means that the bytes are not an entry, or were written by a newer version.
+var errDecode = errors.New("a Raft log entry cannot be decoded")
 
 // encodedSize returns the length of the entry when encoded with inline data.
 func encodedSize(l *raft.Log) int {
@@ -64,12 +64,12 @@ func encodedSize(l *raft.Log) int {
 }
 
 // encodeInline encodes the entry with its data into b, whose length must be encodedSize(l).
-func encodeInline(b []byte, l *raft.Log) { copy(b[encodeHeader(b, inline, l):], l.Data) }
+func encodeInline(b []byte, l *raft.Log) { copy(b[encodeHeader(b, formatInline, l):], l.Data) }
 
 // encodeWithRef encodes an entry whose data is in a bulk file at r.
 func encodeWithRef(l *raft.Log, r Ref) []byte {
 	b := make([]byte, encodedSize(l)-len(l.Data), maxRefRow)
-	b = binary.BigEndian.AppendUint32(b[:encodeHeader(b, external, l)], uint32(len(l.Data)))
+	b = binary.BigEndian.AppendUint32(b[:encodeHeader(b, formatExternal, l)], uint32(len(l.Data)))
 	return append(b, r[:]...)
 }
 
@@ -89,7 +89,7 @@ func encodeHeader(b []byte, version byte, l *raft.Log) int {
 
 // RefOf returns the bulk file reference in an encoded entry, or false if its data is inline.
 func RefOf(b []byte) (Ref, bool) {
-	if len(b) < fixedSize+1+refSize || b[0] != external {
+	if len(b) < fixedSize+1+refSize || b[0] != formatExternal {
 		return Ref{}, false
 	}
 	return Ref(b[len(b)-len(Ref{}):]), true
@@ -103,18 +103,18 @@ func inlineSize(b []byte) int {
 	return len(b) - refSize + int(binary.BigEndian.Uint32(b[len(b)-refSize:]))
 }
 
-// decode parses b into l, copying the bytes. If the data is in a bulk file, l.Data holds the encoded
+// decodeEntry parses b into l, copying the bytes. If the data is in a bulk file, l.Data holds the encoded
 // reference.
-func decode(b []byte, index uint64, l *raft.Log) error {
+func decodeEntry(b []byte, index uint64, l *raft.Log) error {
 	if len(b) < fixedSize {
-		return fmt.Errorf("%w: entry %d is too short (%d bytes)", ErrDecode, index, len(b))
+		return fmt.Errorf("%w: entry %d is too short (%d bytes)", errDecode, index, len(b))
 	}
-	if b[0] != inline && b[0] != external {
-		return fmt.Errorf("%w: entry %d has version %d, which requires a newer version of quorumta", ErrDecode, index, b[0])
+	if b[0] != formatInline && b[0] != formatExternal {
+		return fmt.Errorf("%w: entry %d has version %d, which requires a newer version of quorumta", errDecode, index, b[0])
 	}
 	ext, n := binary.Uvarint(b[fixedSize:])
 	if n <= 0 || ext > uint64(len(b)-fixedSize-n) {
-		return fmt.Errorf("%w: entry %d is truncated", ErrDecode, index)
+		return fmt.Errorf("%w: entry %d is truncated", errDecode, index)
 	}
 	rest := append([]byte(nil), b[fixedSize+n:]...)
 	*l = raft.Log{

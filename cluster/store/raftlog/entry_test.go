@@ -21,7 +21,7 @@ func entries(first, last, term uint64, size int) []*raft.Log {
 }
 
 func TestRecentKeepsTheNewestBytes(t *testing.T) {
-	var r recent
+	var r entryCache
 	r.Add(entries(1, 100, 1, 1000), 10_200)
 	if _, ok := r.Get(90); ok {
 		t.Error("entry 90 is cached beyond the size limit")
@@ -58,13 +58,13 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var e raft.Log
-		if err := decode(b, 1, &e); err != nil {
+		if err := decodeEntry(b, 1, &e); err != nil {
 			return
 		}
 		again := make([]byte, encodedSize(&e))
 		encodeInline(again, &e)
 		var f raft.Log
-		if err := decode(again, 1, &f); err != nil {
+		if err := decodeEntry(again, 1, &f); err != nil {
 			t.Fatal(err)
 		}
 		if d := cmp.Diff(e, f); d != "" {

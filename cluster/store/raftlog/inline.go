@@ -52,7 +52,7 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 	var entry raft.Log
 	now, isExternal := RefOf(row)
 	if err == nil {
-		err = errors.Join(decode(row, index, &entry), closer.Close())
+		err = errors.Join(decodeEntry(row, index, &entry), closer.Close())
 	}
 	if err != nil {
 		return l.o.Fail(fmt.Errorf("shard %d: error reading Raft log entry %d: %w", l.shard, index, err))
@@ -62,7 +62,7 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 	}
 	entry.Data = data
 	batch := l.o.DB.NewBatchWithSize(encodedSize(&entry) + 2*(prefixLen+16))
-	if err := (pending{}).set(batch, l.shard, &entry); err != nil {
+	if err := (pendingEntries{}).set(batch, l.shard, &entry); err != nil {
 		return errors.Join(err, batch.Close())
 	}
 	if err := l.commit("move a Raft log entry", batch, pebble.NoSync); err != nil {
@@ -103,7 +103,7 @@ func (l *Log) BytesFrom(index uint64) int64 {
 // CompactedKeys returns the range of keys whose entries have been deleted from the
 // beginning of the log.
 func (l *Log) CompactedKeys() pebble.KeyRange {
-	from, to := bounds(l.shard, kindEntry)
+	from, to := keyBounds(l.shard, kindEntry)
 	if first, _ := l.FirstIndex(); first > 0 {
 		to = indexKey(l.shard, kindEntry, first)
 	}

@@ -14,7 +14,7 @@ const (
 	kindEntry        byte = 1
 	kindStable       byte = 2 // raft's stable store
 	kindSize         byte = 3 // cumulative size of the entries up to the index
-	kindGuard        byte = 4 // the shard has a mark
+	kindHasMark      byte = 4 // the shard has a mark
 	kindStableWrites byte = 5 // number of writes to the stable store, 8 BE
 
 	prefixLen = 3
@@ -44,7 +44,7 @@ func putIndexKey(b []byte, shard uint16, kind byte, index uint64) {
 // keyIndex extracts the log index from a key.
 func keyIndex(key []byte) uint64 { return binary.BigEndian.Uint64(key[prefixLen:]) }
 
-// bounds returns the range of a shard's keys of one kind.
-func bounds(shard uint16, kind byte) (from, to []byte) {
+// keyBounds returns the range of a shard's keys of one kind.
+func keyBounds(shard uint16, kind byte) (from, to []byte) {
 	return nameKey(shard, kind, nil), nameKey(shard, kind+1, nil)
 }

@@ -29,7 +29,7 @@ type Options struct {
 	Recent func() int64
 	// Bulk stores the data of large entries. Apart reports whether it may be used, since older binaries cannot
 	// read such a log.
-	Bulk  Bulk
+	Bulk  BulkStore
 	Apart func() bool
 	// MinBulkBytes is the data size from which new entries use Bulk. Values below 16 KiB count as 16 KiB.
 	MinBulkBytes int
@@ -45,8 +45,8 @@ type Log struct {
 	writes       Stopwatch
 	dropped      atomic.Bool // dropped is set by Retire
 	stableWrites stableWrites
-	unsynced     unsynced
-	committed    commitNote
+	unsynced     unsyncedAppends
+	committed    commitRecord
 	// rewriting is a lock that serializes deletions and Inline. It is held during their writes.
 	rewriting chan struct{}
 
@@ -54,9 +54,9 @@ type Log struct {
 	first     uint64       // 0: the log is empty
 	last      uint64
 	lastTerm  uint64
-	recent    recent
-	sizes     sizes
-	oldestRef oldest
+	recent    entryCache
+	sizes     sizeIndex
+	oldestRef oldestRefCache
 }
 
 var (
@@ -75,9 +75,9 @@ var (
 	errNotFound = errors.New("not found")
 )
 
-// pointDeletes is the largest number of entries that are deleted one by one. A range tombstone slows every
+// maxPointDeletes is the largest number of entries that are deleted one by one. A range tombstone slows every
 // later read until it is compacted.
-const pointDeletes = 64
+const maxPointDeletes = 64
 
 // Open opens the log of a shard.
 func Open(shard uint16, o Options) (*Log, error) {
@@ -93,7 +93,7 @@ func (l *Log) load() error {
 	if err := l.loadBounds(); err != nil || l.first == 0 {
 		return err
 	}
-	from, to := bounds(l.shard, kindSize)
+	from, to := keyBounds(l.shard, kindSize)
 	err := l.scan(from, to, func(it *pebble.Iterator) error {
 		v, err := it.ValueAndErr()
 		if err == nil && len(v) == 8 {
@@ -111,7 +111,7 @@ func (l *Log) load() error {
 
 // loadBounds reads the log's first and last index and its last term.
 func (l *Log) loadBounds() error {
-	from, to := bounds(l.shard, kindEntry)
+	from, to := keyBounds(l.shard, kindEntry)
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
@@ -234,7 +234,7 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 		return l.o.Fail(fmt.Errorf("shard %d: %w: entry %d is missing from the middle of the log", l.shard, ErrDamaged, index))
 	}
 	if err == nil {
-		decoded := decode(v, index, log)
+		decoded := decodeEntry(v, index, log)
 		data, large := RefOf(v)
 		// Pebble returns an empty value for a damaged blob and reports the error on Close.
 		err = closer.Close()
@@ -274,7 +274,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 }
 
 // appendEntries builds a batch of entries and passes it to commit. commit must close the batch and then call
-// data, which waits for the bulk files to sync. again is passed to Bulk.Append.
+// data, which waits for the bulk files to sync. again is passed to BulkStore.Append.
 func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.Batch, data func() error) error) error {
 	l.mu.RLock()
 	last := l.last
@@ -375,7 +375,7 @@ func (l *Log) Drop() error {
 	defer l.lockRewriting()()
 	batch := l.o.DB.NewBatch()
 	for _, kind := range []byte{kindEntry, kindSize} {
-		from, to := bounds(l.shard, kind)
+		from, to := keyBounds(l.shard, kind)
 		if err := batch.DeleteRange(from, to, nil); err != nil {
 			return errors.Join(err, batch.Close())
 		}
@@ -389,8 +389,8 @@ func (l *Log) clearLocked() {
 	l.last = 0
 	l.lastTerm = 0
 	l.recent.Clear()
-	l.sizes = sizes{}
-	l.oldestRef = oldest{invalidations: l.oldestRef.invalidations + 1}
+	l.sizes = sizeIndex{}
+	l.oldestRef = oldestRefCache{invalidations: l.oldestRef.invalidations + 1}
 }
 
 // deleteAll deletes [lo, hi], which was the whole log. Entries appended meanwhile are kept.
@@ -428,7 +428,7 @@ func (l *Log) truncateTail(lo, hi uint64) error {
 	l.mu.Lock()
 	l.last = tail.Index
 	l.lastTerm = tail.Term
-	l.oldestRef = oldest{invalidations: l.oldestRef.invalidations + 1}
+	l.oldestRef = oldestRefCache{invalidations: l.oldestRef.invalidations + 1}
 	l.recent.Trim(l.first, l.last)
 	l.sizes.Trim(l.first, l.last)
 	point := l.sizes.Last()
@@ -458,7 +458,7 @@ func (l *Log) delete(lo, hi uint64, o *pebble.WriteOptions) error {
 func (l *Log) addDeletes(batch *pebble.Batch, lo, hi uint64) error {
 	sizesFrom := indexKey(l.shard, kindSize, lo)
 	sizesTo := indexKey(l.shard, kindSize, hi+1)
-	if hi-lo >= pointDeletes {
+	if hi-lo >= maxPointDeletes {
 		return errors.Join(
 			batch.DeleteRange(indexKey(l.shard, kindEntry, lo), indexKey(l.shard, kindEntry, hi+1), nil),
 			batch.DeleteRange(sizesFrom, sizesTo, nil))

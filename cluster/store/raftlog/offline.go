@@ -9,7 +9,7 @@ import (
 )
 
 // EntryKeys returns the range of the keys of a shard's entries.
-func EntryKeys(shard uint16) (from, to []byte) { return bounds(shard, kindEntry) }
+func EntryKeys(shard uint16) (from, to []byte) { return keyBounds(shard, kindEntry) }
 
 // ParseEntryKey returns the shard and index in an entry's key, or false for any other key.
 func ParseEntryKey(key []byte) (shard uint16, index uint64, ok bool) {
@@ -21,7 +21,7 @@ func ParseEntryKey(key []byte) (shard uint16, index uint64, ok bool) {
 
 // ReadEntry reads an entry without opening its log, which may have gaps. It returns raft.ErrLogNotFound if the
 // entry does not exist.
-func ReadEntry(db pebble.Reader, bulk Bulk, shard uint16, index uint64) (entry raft.Log, err error) {
+func ReadEntry(db pebble.Reader, bulk BulkStore, shard uint16, index uint64) (entry raft.Log, err error) {
 	row, closer, err := db.Get(indexKey(shard, kindEntry, index))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return entry, raft.ErrLogNotFound
@@ -29,7 +29,7 @@ func ReadEntry(db pebble.Reader, bulk Bulk, shard uint16, index uint64) (entry r
 	if err != nil {
 		return entry, err
 	}
-	decoded := decode(row, index, &entry)
+	decoded := decodeEntry(row, index, &entry)
 	ref, large := RefOf(row)
 	if err := closer.Close(); err != nil { // Pebble reports a damaged blob only here
 		return entry, err

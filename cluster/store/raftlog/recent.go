@@ -2,15 +2,15 @@ package raftlog
 
 import "github.com/hashicorp/raft"
 
-// recent caches a contiguous run of the newest entries, for apply and for replication to up-to-date followers.
+// entryCache caches a contiguous run of the newest entries, for apply and for replication to up-to-date followers.
 // It is not safe for concurrent use.
-type recent struct {
+type entryCache struct {
 	entries []raft.Log
 	bytes   int64
 }
 
 // Add appends stored entries and evicts the oldest until at most limit bytes remain.
-func (r *recent) Add(logs []*raft.Log, limit int64) {
+func (r *entryCache) Add(logs []*raft.Log, limit int64) {
 	if n := len(r.entries); n > 0 && r.entries[n-1].Index+1 != logs[0].Index {
 		r.Clear()
 	}
@@ -24,7 +24,7 @@ func (r *recent) Add(logs []*raft.Log, limit int64) {
 }
 
 // Get returns the entry at index if it is cached.
-func (r *recent) Get(index uint64) (raft.Log, bool) {
+func (r *entryCache) Get(index uint64) (raft.Log, bool) {
 	if len(r.entries) == 0 || index < r.entries[0].Index {
 		return raft.Log{}, false
 	}
@@ -36,7 +36,7 @@ func (r *recent) Get(index uint64) (raft.Log, bool) {
 }
 
 // Trim evicts the entries outside [first, last].
-func (r *recent) Trim(first, last uint64) {
+func (r *entryCache) Trim(first, last uint64) {
 	for len(r.entries) > 0 && r.entries[0].Index < first {
 		r.evictOldest()
 	}
@@ -48,11 +48,11 @@ func (r *recent) Trim(first, last uint64) {
 }
 
 // evictOldest removes the oldest entry from the cache.
-func (r *recent) evictOldest() {
+func (r *entryCache) evictOldest() {
 	r.bytes -= int64(encodedSize(&r.entries[0]))
 	r.entries[0] = raft.Log{} // let the garbage collector free its data
 	r.entries = r.entries[1:]
 }
 
 // Clear empties the cache.
-func (r *recent) Clear() { *r = recent{} }
+func (r *entryCache) Clear() { *r = entryCache{} }

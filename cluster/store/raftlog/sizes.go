@@ -2,12 +2,12 @@ package raftlog
 
 import "sort"
 
-// spacing is the number of log bytes between size points.
-const spacing = 256 << 10
+// sizePointSpacing is the number of log bytes between size points.
+const sizePointSpacing = 256 << 10
 
-// sizes estimates the bytes between two log indexes from cumulative size points, which are taken every 256 KiB
+// sizeIndex estimates the bytes between two log indexes from cumulative size points, which are taken every 256 KiB
 // and stored with the entries. It is not safe for concurrent use.
-type sizes struct {
+type sizeIndex struct {
 	points []sizePoint // ascending
 	// Total is the size of all entries ever appended, less those truncated from the end.
 	Total uint64
@@ -19,10 +19,10 @@ type sizePoint struct {
 }
 
 // Due reports whether a new point should follow p at the given cumulative size.
-func (p sizePoint) Due(total uint64) bool { return total-p.Total >= spacing }
+func (p sizePoint) Due(total uint64) bool { return total-p.Total >= sizePointSpacing }
 
 // Last returns the newest point, or zero if there is none.
-func (s *sizes) Last() sizePoint {
+func (s *sizeIndex) Last() sizePoint {
 	if len(s.points) == 0 {
 		return sizePoint{}
 	}
@@ -31,7 +31,7 @@ func (s *sizes) Last() sizePoint {
 
 // Trim discards the points outside [first, last], except for one before first, which is needed to estimate the
 // total at first.
-func (s *sizes) Trim(first, last uint64) {
+func (s *sizeIndex) Trim(first, last uint64) {
 	n := sort.Search(len(s.points), func(i int) bool { return s.points[i].Index >= first })
 	s.points = s.points[max(n-1, 0):]
 	n = sort.Search(len(s.points), func(i int) bool { return s.points[i].Index > last })
@@ -40,7 +40,7 @@ func (s *sizes) Trim(first, last uint64) {
 
 // Within estimates how many of the newest entries in [first, last] fit in bytes. The result is at least one
 // and at most all.
-func (s *sizes) Within(bytes, first, last uint64) uint64 {
+func (s *sizeIndex) Within(bytes, first, last uint64) uint64 {
 	all := last - first + 1
 	if s.Total <= bytes {
 		return all
@@ -59,7 +59,7 @@ func (s *sizes) Within(bytes, first, last uint64) uint64 {
 
 // surroundingPoints returns the points just below, and at or above, total. Before the first point it uses the
 // start of the log, with an estimated total.
-func (s *sizes) surroundingPoints(total, first, last uint64) (lower, upper sizePoint) {
+func (s *sizeIndex) surroundingPoints(total, first, last uint64) (lower, upper sizePoint) {
 	n := sort.Search(len(s.points), func(i int) bool { return s.points[i].Total >= total })
 	lower = sizePoint{Index: first - 1}
 	upper = sizePoint{last, s.Total}
@@ -70,7 +70,7 @@ func (s *sizes) surroundingPoints(total, first, last uint64) (lower, upper sizeP
 	case n > 0:
 		lower = s.points[n-1]
 	case upper.Index >= first:
-		lower.Total = upper.Total - min(upper.Total, spacing)
+		lower.Total = upper.Total - min(upper.Total, sizePointSpacing)
 	}
 	return lower, upper
 }

@@ -50,7 +50,7 @@ func (l *Log) CountBallots(onSync func(uint64)) {
 
 // Guarded reports whether Guard has ever been called for the shard.
 func (l *Log) Guarded() (bool, error) {
-	_, closer, err := l.o.DB.Get(nameKey(l.shard, kindGuard, nil))
+	_, closer, err := l.o.DB.Get(nameKey(l.shard, kindHasMark, nil))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}
@@ -67,14 +67,14 @@ func (l *Log) Guarded() (bool, error) {
 // one.
 func (l *Log) Guard() error {
 	batch := l.o.DB.NewBatch()
-	if err := batch.Set(nameKey(l.shard, kindGuard, nil), nil, nil); err != nil {
+	if err := batch.Set(nameKey(l.shard, kindHasMark, nil), nil, nil); err != nil {
 		return errors.Join(err, batch.Close())
 	}
 	return l.commit("initialize the detection of lost Raft log entries", batch, pebble.Sync)
 }
 
 // Raft writes a vote in two steps: the term, and then the candidate.
-const voteTerm, voteFor = "LastVoteTerm", "LastVoteCand"
+const voteTermKey, voteCandidateKey = "LastVoteTerm", "LastVoteCand"
 
 // Set implements raft.StableStore. Setting a vote's term also deletes the old candidate. Otherwise, after a
 // crash between the two steps, Raft would take the old vote for one in the new term, and grant it again to a
@@ -88,8 +88,8 @@ func (l *Log) Set(key, value []byte) error {
 	err := errors.Join(
 		batch.Set(nameKey(l.shard, kindStable, key), value, nil),
 		batch.Set(nameKey(l.shard, kindStableWrites, nil), binary.BigEndian.AppendUint64(nil, n), nil))
-	if string(key) == voteTerm {
-		err = errors.Join(err, batch.Delete(nameKey(l.shard, kindStable, []byte(voteFor)), nil))
+	if string(key) == voteTermKey {
+		err = errors.Join(err, batch.Delete(nameKey(l.shard, kindStable, []byte(voteCandidateKey)), nil))
 	}
 	if err != nil {
 		return errors.Join(err, batch.Close())

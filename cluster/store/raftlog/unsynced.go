@@ -15,15 +15,15 @@ import (
 // grow in memory until leadership moved.
 const unsyncedLimit = 256 << 10
 
-// ErrStopped means that AwaitAllSynced was canceled.
-var ErrStopped = errors.New("stopped waiting for the Raft log to be written to disk")
+// errSyncWaitStopped means that AwaitAllSynced was canceled.
+var errSyncWaitStopped = errors.New("stopped waiting for the Raft log to be written to disk")
 
 // StoreSoon appends entries without waiting for their sync. They are readable when it returns. Another
 // goroutine calls done once they are synced, or never if the sync fails, which is fatal. Until then, Synced
 // stays below them and Await blocks. StoreSoon itself blocks while too much is unsynced. Only one goroutine at
 // a time may call StoreSoon or StoreLogs.
 func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
-	if err := l.unsynced.await(nil, func(inFlight []span) bool { return totalBytes(inFlight) <= unsyncedLimit }); err != nil {
+	if err := l.unsynced.await(nil, func(inFlight []entrySpan) bool { return totalBytes(inFlight) <= unsyncedLimit }); err != nil {
 		return err
 	}
 	stop := l.writes.Start()
@@ -57,37 +57,37 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 // Await waits until the entries stored by StoreSoon are synced up to index. An error means that they never
 // will be.
 func (l *Log) Await(index uint64) error {
-	return l.unsynced.await(nil, func(inFlight []span) bool { return len(inFlight) == 0 || inFlight[0].first > index })
+	return l.unsynced.await(nil, func(inFlight []entrySpan) bool { return len(inFlight) == 0 || inFlight[0].first > index })
 }
 
-// AwaitAllSynced waits until all entries are synced. It returns ErrStopped if stop is closed first.
+// AwaitAllSynced waits until all entries are synced. It returns errSyncWaitStopped if stop is closed first.
 func (l *Log) AwaitAllSynced(stop <-chan struct{}) error {
-	return l.unsynced.await(stop, func(inFlight []span) bool { return len(inFlight) == 0 })
+	return l.unsynced.await(stop, func(inFlight []entrySpan) bool { return len(inFlight) == 0 })
 }
 
 // Synced returns the index up to which all entries are synced, or math.MaxUint64 if none is pending.
 func (l *Log) Synced() uint64 { return l.unsynced.syncedIndex() }
 
-// unsynced tracks the appends whose sync is in progress. It is safe for concurrent use.
-type unsynced struct {
+// unsyncedAppends tracks the appends whose sync is in progress. It is safe for concurrent use.
+type unsyncedAppends struct {
 	mu sync.Mutex // guards the rest
 	// ended is closed when a sync ends. It is nil while there are no waiters.
 	ended chan struct{}
 	// inFlight lists the unsynced appends in order.
-	inFlight []span
+	inFlight []entrySpan
 	// err is the error of any failed sync.
 	err error
 }
 
-// span is a range of entries and their size in bytes.
-type span struct {
+// entrySpan is a range of entries and their size in bytes.
+type entrySpan struct {
 	first, last uint64
 	bytes       int
 }
 
 // spanOf returns the index range and size of logs.
-func spanOf(logs []*raft.Log) span {
-	s := span{first: logs[0].Index, last: logs[len(logs)-1].Index}
+func spanOf(logs []*raft.Log) entrySpan {
+	s := entrySpan{first: logs[0].Index, last: logs[len(logs)-1].Index}
 	for _, l := range logs {
 		s.bytes += encodedSize(l)
 	}
@@ -95,7 +95,7 @@ func spanOf(logs []*raft.Log) span {
 }
 
 // totalBytes returns the total size of spans.
-func totalBytes(spans []span) int {
+func totalBytes(spans []entrySpan) int {
 	n := 0
 	for _, s := range spans {
 		n += s.bytes
@@ -104,7 +104,7 @@ func totalBytes(spans []span) int {
 }
 
 // add registers an append whose sync has started.
-func (u *unsynced) add(s span) {
+func (u *unsyncedAppends) add(s entrySpan) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.inFlight = append(u.inFlight, s)
@@ -112,7 +112,7 @@ func (u *unsynced) add(s span) {
 
 // finish records the result of s's sync and wakes the waiters. Success also covers all earlier spans, because
 // each append waits for the earlier ones before it finishes.
-func (u *unsynced) finish(s span, err error) {
+func (u *unsyncedAppends) finish(s entrySpan, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if i := slices.Index(u.inFlight, s); err == nil && i >= 0 {
@@ -126,7 +126,7 @@ func (u *unsynced) finish(s span, err error) {
 }
 
 // syncedIndex returns the index before the first unsynced entry, or math.MaxUint64 if there is none.
-func (u *unsynced) syncedIndex() uint64 {
+func (u *unsyncedAppends) syncedIndex() uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.inFlight) == 0 {
@@ -136,7 +136,7 @@ func (u *unsynced) syncedIndex() uint64 {
 }
 
 // await waits until satisfied returns true for the unsynced appends, a sync has failed, or stop is closed.
-func (u *unsynced) await(stop <-chan struct{}, satisfied func(inFlight []span) bool) error {
+func (u *unsyncedAppends) await(stop <-chan struct{}, satisfied func(inFlight []entrySpan) bool) error {
 	for {
 		ended, err := u.waitChannel(satisfied)
 		if ended == nil {
@@ -145,14 +145,14 @@ func (u *unsynced) await(stop <-chan struct{}, satisfied func(inFlight []span) b
 		select {
 		case <-ended:
 		case <-stop:
-			return ErrStopped
+			return errSyncWaitStopped
 		}
 	}
 }
 
 // waitChannel returns a channel that is closed when the next sync ends. It returns nil if satisfied is already
 // true, or with the error if a sync has failed.
-func (u *unsynced) waitChannel(satisfied func(inFlight []span) bool) (ended <-chan struct{}, err error) {
+func (u *unsyncedAppends) waitChannel(satisfied func(inFlight []entrySpan) bool) (ended <-chan struct{}, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.err != nil || satisfied(u.inFlight) {

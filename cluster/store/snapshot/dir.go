@@ -18,9 +18,9 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// dir is one shard's snapshot directory. It is not safe for concurrent use, except for Newest, OpenData,
+// snapshotDir is one shard's snapshot directory. It is not safe for concurrent use, except for Newest, OpenData,
 // Incoming, Fetched, Take and the result of Receive.
-type dir struct {
+type snapshotDir struct {
 	fs     vfs.FS
 	path   string
 	seq    uint64
@@ -32,8 +32,8 @@ const incomingName = "incoming"
 
 // openDir opens or creates the directory. It removes everything but the newest snapshot and a partial
 // download, which cleans up replaced snapshots and crash leftovers.
-func openDir(fs vfs.FS, path string) (*dir, error) {
-	d := &dir{fs: fs, path: path}
+func openDir(fs vfs.FS, path string) (*snapshotDir, error) {
+	d := &snapshotDir{fs: fs, path: path}
 	if err := fs.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
@@ -43,8 +43,8 @@ func openDir(fs vfs.FS, path string) (*dir, error) {
 	return d, nil
 }
 
-// Remove durably deletes a shard's snapshot directory.
-func Remove(fs vfs.FS, path string) error {
+// RemoveDir durably deletes a shard's snapshot directory.
+func RemoveDir(fs vfs.FS, path string) error {
 	if err := fs.RemoveAll(path); err != nil {
 		return fmt.Errorf("cannot remove the snapshots: %w", err)
 	}
@@ -52,7 +52,7 @@ func Remove(fs vfs.FS, path string) error {
 }
 
 // load reads the newest label and deletes all other files, except its data and a partial download.
-func (d *dir) load() error {
+func (d *snapshotDir) load() error {
 	names, err := d.fs.List(d.path)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (d *dir) load() error {
 		d.newest.Store(newest)
 		d.seq = newest.Seq
 		keep[id+metadataSuffix] = true
-		keep[id+dataSuffix] = newest.Kind == Received
+		keep[id+dataSuffix] = newest.Kind == KindReceived
 	}
 	for _, name := range names {
 		if keep[name] {
@@ -86,10 +86,10 @@ func (d *dir) load() error {
 }
 
 // file returns the path of a file in the directory.
-func (d *dir) file(name string) string { return d.fs.PathJoin(d.path, name) }
+func (d *snapshotDir) file(name string) string { return d.fs.PathJoin(d.path, name) }
 
 // readMetadata reads the label with the given ID and checks that it matches its file name.
-func (d *dir) readMetadata(id string) (*Metadata, error) {
+func (d *snapshotDir) readMetadata(id string) (*Metadata, error) {
 	f, err := d.fs.Open(d.file(id + metadataSuffix))
 	if err != nil {
 		return nil, err
@@ -99,31 +99,31 @@ func (d *dir) readMetadata(id string) (*Metadata, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := decode(b)
+	l, err := decodeMetadata(b)
 	if err != nil {
 		return nil, err
 	}
 	hex, _, _ := strings.Cut(id, "-")
 	l.Seq, err = strconv.ParseUint(hex, 16, 64)
 	if err != nil || l.ID() != id {
-		return nil, fmt.Errorf("%w: its content does not match its file name", ErrDamaged)
+		return nil, fmt.Errorf("%w: its content does not match its file name", ErrMetadataDamaged)
 	}
 	return l, nil
 }
 
 // Newest returns the newest label, or nil. The caller must not modify it. It does not block while a label is
 // being written.
-func (d *dir) Newest() *Metadata { return d.newest.Load() }
+func (d *snapshotDir) Newest() *Metadata { return d.newest.Load() }
 
 // Next returns the sequence number for a new snapshot.
-func (d *dir) Next() uint64 {
+func (d *snapshotDir) Next() uint64 {
 	d.seq++
 	return d.seq
 }
 
 // Save durably makes l the newest label and then deletes the previous snapshot. left is any error from that
 // deletion, which openDir will repeat.
-func (d *dir) Save(l *Metadata) (left, err error) {
+func (d *snapshotDir) Save(l *Metadata) (left, err error) {
 	if err := d.writeMetadata(l); err != nil {
 		return nil, fmt.Errorf("cannot write the snapshot metadata: %w", err)
 	}
@@ -134,14 +134,14 @@ func (d *dir) Save(l *Metadata) (left, err error) {
 	if old.ID() != l.ID() {
 		left = d.fs.Remove(d.file(old.ID() + metadataSuffix))
 	}
-	if old.Kind == Received {
+	if old.Kind == KindReceived {
 		left = errors.Join(left, d.fs.Remove(d.file(old.ID()+dataSuffix)))
 	}
 	return left, nil
 }
 
 // writeMetadata atomically and durably writes a label's file.
-func (d *dir) writeMetadata(l *Metadata) error {
+func (d *snapshotDir) writeMetadata(l *Metadata) error {
 	path := d.file(l.ID() + metadataSuffix)
 	f, err := d.fs.Create(path+tempSuffix, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -162,10 +162,10 @@ func (d *dir) writeMetadata(l *Metadata) error {
 }
 
 // Incoming returns the path of the download file.
-func (d *dir) Incoming() string { return d.file(incomingName) }
+func (d *snapshotDir) Incoming() string { return d.file(incomingName) }
 
 // Fetched returns the size of the download file, or 0 if there is none.
-func (d *dir) Fetched() int64 {
+func (d *snapshotDir) Fetched() int64 {
 	info, err := d.fs.Stat(d.Incoming())
 	if err != nil {
 		return 0
@@ -175,27 +175,27 @@ func (d *dir) Fetched() int64 {
 
 // Take durably renames the download file, which must be synced, to the data file of snapshot id. An error
 // means that the disk cannot be trusted.
-func (d *dir) Take(id string) error {
+func (d *snapshotDir) Take(id string) error {
 	if err := d.fs.Rename(d.Incoming(), d.file(id+dataSuffix)); err != nil {
 		return fmt.Errorf("cannot move the downloaded snapshot into place: %w", err)
 	}
 	return syncDir(d.fs, d.path)
 }
 
-// data is a received stream with its path, for error messages.
-type data struct {
+// dataFile is a received stream with its path, for error messages.
+type dataFile struct {
 	io.ReadCloser
 	path string
 }
 
 // Name returns the path of the file.
-func (d data) Name() string { return d.path }
+func (d dataFile) Name() string { return d.path }
 
 // OpenData opens the data of a received snapshot.
-func (d *dir) OpenData(id string) (data, error) {
+func (d *snapshotDir) OpenData(id string) (dataFile, error) {
 	path := d.file(id + dataSuffix)
 	f, err := d.fs.Open(path, vfs.SequentialReadsOption)
-	return data{f, path}, err
+	return dataFile{f, path}, err
 }
 
 // syncDir makes a directory's entries durable.

@@ -8,10 +8,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// incoming writes and verifies a snapshot's data as it arrives. It is used by one goroutine and ends with
+// incomingData writes and verifies a snapshot's data as it arrives. It is used by one goroutine and ends with
 // Finish or Cancel.
-type incoming struct {
-	dir    *dir
+type incomingData struct {
+	dir    *snapshotDir
 	path   string
 	size   int64
 	file   vfs.File       // nil after Finish
@@ -21,14 +21,14 @@ type incoming struct {
 
 // Receive creates the data file of snapshot id. verify runs on its own goroutine and reads the data as it
 // arrives, until the end or an error.
-func (d *dir) Receive(id string, verify func(io.Reader) error) (*incoming, error) {
+func (d *snapshotDir) Receive(id string, verify func(io.Reader) error) (*incomingData, error) {
 	path := d.file(id + dataSuffix)
 	f, err := d.fs.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, fmt.Errorf("cannot store the incoming snapshot: %w", err)
 	}
 	r, w := io.Pipe()
-	in := &incoming{
+	in := &incomingData{
 		dir:  d,
 		path: path,
 		// Sync incrementally, because one large sync at the end would delay the log's syncs.
@@ -45,7 +45,7 @@ func (d *dir) Receive(id string, verify func(io.Reader) error) (*incoming, error
 }
 
 // Write implements io.Writer. It fails as soon as verify does.
-func (in *incoming) Write(b []byte) (int, error) {
+func (in *incomingData) Write(b []byte) (int, error) {
 	// Verify first, because the file's Write may modify b.
 	if _, err := in.pipe.Write(b); err != nil {
 		return 0, fmt.Errorf("cannot store the incoming snapshot: %w", err)
@@ -59,7 +59,7 @@ func (in *incoming) Write(b []byte) (int, error) {
 }
 
 // Verdict ends the input, waits for verification, and returns the data's length.
-func (in *incoming) Verdict() (int64, error) {
+func (in *incomingData) Verdict() (int64, error) {
 	_ = in.pipe.Close() // never fails
 	in.pipe = nil
 	if err := <-in.result; err != nil {
@@ -70,7 +70,7 @@ func (in *incoming) Verdict() (int64, error) {
 
 // Finish syncs and closes the data file. It must follow Verdict. An error means that the disk cannot be
 // trusted.
-func (in *incoming) Finish() error {
+func (in *incomingData) Finish() error {
 	f := in.file
 	in.file = nil
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
@@ -80,7 +80,7 @@ func (in *incoming) Finish() error {
 }
 
 // Cancel stops verification and deletes the data file.
-func (in *incoming) Cancel() error {
+func (in *incomingData) Cancel() error {
 	if in.pipe != nil {
 		_ = in.pipe.CloseWithError(io.ErrUnexpectedEOF) // never fails
 		<-in.result

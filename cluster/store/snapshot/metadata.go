@@ -28,18 +28,18 @@ type Metadata struct {
 	Lineage     [16]byte
 }
 
-// ErrDamaged means that the newest label is unreadable, so the state cannot be checked against it. The replica
+// ErrMetadataDamaged means that the newest label is unreadable, so the state cannot be checked against it. The replica
 // must be rebuilt.
-var ErrDamaged = errors.New("the snapshot metadata is damaged")
+var ErrMetadataDamaged = errors.New("the snapshot metadata is damaged")
 
 // Kind distinguishes snapshots with and without data.
 type Kind byte
 
 const (
-	// Marker is a metadata-only snapshot. The state itself is durable up to its index.
-	Marker Kind = 1
-	// Received is a snapshot with data from another member.
-	Received Kind = 2
+	// KindMetadataOnly is a metadata-only snapshot. The state itself is durable up to its index.
+	KindMetadataOnly Kind = 1
+	// KindReceived is a snapshot with data from another member.
+	KindReceived Kind = 2
 )
 
 const (
@@ -81,13 +81,13 @@ func (l *Metadata) encode() []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decode is the inverse of encode. It leaves Seq unset, since that comes from the file name.
-func decode(b []byte) (l *Metadata, err error) {
+// decodeMetadata is the inverse of encode. It leaves Seq unset, since that comes from the file name.
+func decodeMetadata(b []byte) (l *Metadata, err error) {
 	n := len(b) - 4
 	switch {
 	case n < metadataFixedSize || string(b[:4]) != metadataMagic || binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
-		return nil, ErrDamaged
-	case binary.BigEndian.Uint16(b[4:]) != metadataVersion || (Kind(b[6]) != Marker && Kind(b[6]) != Received):
+		return nil, ErrMetadataDamaged
+	case binary.BigEndian.Uint16(b[4:]) != metadataVersion || (Kind(b[6]) != KindMetadataOnly && Kind(b[6]) != KindReceived):
 		return nil, errors.New("the snapshot metadata requires a newer version of quorumta")
 	}
 	// Raft panics on an invalid configuration, which a good checksum should rule out.

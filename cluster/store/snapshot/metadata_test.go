@@ -11,10 +11,10 @@ import (
 
 func TestLabelKeepsEveryField(t *testing.T) {
 	want := &Metadata{
-		Kind: Received, Version: 1, Index: 3, Term: 2, ConfigIndex: 1, Size: 99, Lineage: [16]byte{5},
+		Kind: KindReceived, Version: 1, Index: 3, Term: 2, ConfigIndex: 1, Size: 99, Lineage: [16]byte{5},
 		Config: raft.Configuration{Servers: []raft.Server{{ID: "n1-x", Address: "10.0.0.1:7900"}}},
 	}
-	got, err := decode(want.encode())
+	got, err := decodeMetadata(want.encode())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,11 +24,11 @@ func TestLabelKeepsEveryField(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add((&Metadata{Kind: Marker, Version: 1, Index: 3, Term: 2}).encode())
+	f.Add((&Metadata{Kind: KindMetadataOnly, Version: 1, Index: 3, Term: 2}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		summed := binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 		for _, b := range [][]byte{b, summed} {
-			if l, err := decode(b); (l == nil) != (err != nil) {
+			if l, err := decodeMetadata(b); (l == nil) != (err != nil) {
 				t.Fatalf("decode = %v, %v, want either a label or an error", l, err)
 			}
 		}

@@ -11,9 +11,9 @@ import (
 type Sink struct {
 	snapshots *Store
 	metadata  *Metadata
-	data      *incoming // nil until the first Write
-	header    Header    // header of the data; set by verify or Take
-	fetched   int64     // size passed to Take
+	data      *incomingData  // nil until the first Write
+	header    StreamPosition // header of the data; set by verify or Take
+	fetched   int64          // size passed to Take
 	closed    bool
 }
 
@@ -44,7 +44,7 @@ func (s *Sink) Write(b []byte) (int, error) {
 // Take uses the download at Store.Incoming (see package transfer) as the snapshot's data, instead of calls
 // to Write. The file must be complete, synced and of this shard. Take precedes Close, which can fail as it
 // does for written data. Restore verifies the data as usual.
-func (s *Sink) Take(h Header, size int64) error {
+func (s *Sink) Take(h StreamPosition, size int64) error {
 	if s.closed || s.data != nil || size <= 0 {
 		return errors.New("internal error: cannot install the downloaded snapshot: it is empty, or its destination is closed or in use")
 	}
@@ -109,7 +109,7 @@ func (s *Sink) closeReceived() error {
 	if err := finish(); err != nil {
 		return s.snapshots.o.Fail(err)
 	}
-	s.metadata.Kind = Received
+	s.metadata.Kind = KindReceived
 	s.metadata.Size = size
 	s.metadata.Lineage = h.Lineage
 	return nil

@@ -12,9 +12,9 @@ import (
 )
 
 var (
-	// ErrLineage means that the state and its snapshot come from different histories of the shard. Delete the
+	// ErrStateIDMismatch means that the state and its snapshot come from different histories of the shard. Delete the
 	// replica's data and let it rejoin as new.
-	ErrLineage = errors.New("the shard's data and its snapshot come from different backups; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
+	ErrStateIDMismatch = errors.New("the shard's data and its snapshot come from different backups; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
 	// ErrBehind means that a received stream's applied index is lower than its label's.
 	ErrBehind = errors.New("the snapshot is incomplete")
 )
@@ -30,12 +30,12 @@ type State interface {
 // Stream is an open snapshot stream with its header and size.
 type Stream struct {
 	io.ReadCloser
-	Header
+	StreamPosition
 	Size int64 // bytes
 }
 
-// Header holds the fields of a stream header that this package needs.
-type Header struct {
+// StreamPosition holds the fields of a stream header that this package needs.
+type StreamPosition struct {
 	Applied uint64
 	Lineage [16]byte
 }
@@ -47,7 +47,7 @@ type Options struct {
 	// Live returns a stream of the current state.
 	Live func() (Stream, error)
 	// Verify reads a whole stream. It fails if the stream is damaged or of another shard.
-	Verify func(io.Reader) (Header, error)
+	Verify func(io.Reader) (StreamPosition, error)
 	FS     vfs.FS
 	// Path is the directory of the shard's snapshots.
 	Path string
@@ -63,13 +63,13 @@ type Store struct {
 	o  Options
 	mu sync.Mutex // held while dir is changed, including its syncs
 
-	dir *dir
+	dir *snapshotDir
 }
 
 var _ raft.SnapshotStore = (*Store)(nil)
 
-// New opens the snapshot directory and cleans up after a crash.
-func New(o Options) (*Store, error) {
+// OpenStore opens the snapshot directory and cleans up after a crash.
+func OpenStore(o Options) (*Store, error) {
 	dir, err := openDir(o.FS, o.Path)
 	if err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func New(o Options) (*Store, error) {
 }
 
 // Resume reconciles the newest snapshot with the state after a restart, and reports whether there is one. It
-// fails with ErrLineage if the state does not match a marker.
+// fails with ErrStateIDMismatch if the state does not match a marker.
 func (s *Store) Resume() (resumed bool, err error) {
 	l := s.dir.Newest()
 	switch {
@@ -86,10 +86,10 @@ func (s *Store) Resume() (resumed bool, err error) {
 		return false, nil
 	case s.awaitsRestore(l):
 		return true, nil
-	case l.Kind == Received: // restored, but the node crashed before calling Restored
+	case l.Kind == KindReceived: // restored, but the node crashed before calling Restored
 		return true, s.Restored(l.ID())
 	case !s.o.State.Restoring() && s.o.State.Lineage() != l.Lineage:
-		return true, ErrLineage
+		return true, ErrStateIDMismatch
 	}
 	return true, nil
 }
@@ -100,7 +100,7 @@ func (s *Store) Bootstrap(index, term uint64, members raft.Configuration, lineag
 	defer s.mu.Unlock()
 	return s.saveMetadataLocked(&Metadata{
 		Seq:         s.dir.Next(),
-		Kind:        Marker,
+		Kind:        KindMetadataOnly,
 		Version:     raft.SnapshotVersionMax,
 		Index:       index,
 		Term:        term,
@@ -112,7 +112,7 @@ func (s *Store) Bootstrap(index, term uint64, members raft.Configuration, lineag
 
 // awaitsRestore reports whether l is a received snapshot that has not been restored into the state.
 func (s *Store) awaitsRestore(l *Metadata) bool {
-	if l.Kind != Received {
+	if l.Kind != KindReceived {
 		return false
 	}
 	applied, _ := s.o.State.Applied()
@@ -130,7 +130,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 	defer s.mu.Unlock()
 	return &Sink{snapshots: s, metadata: &Metadata{
 		Seq:         s.dir.Next(),
-		Kind:        Marker,
+		Kind:        KindMetadataOnly,
 		Version:     version,
 		Index:       index,
 		Term:        term,
@@ -158,7 +158,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, fmt.Errorf("shard %d has no snapshot %s", s.o.Shard, id)
 	}
 	meta := l.Meta()
-	if l.Kind == Received {
+	if l.Kind == KindReceived {
 		f, err := s.dir.OpenData(id)
 		if err != nil {
 			return nil, nil, fmt.Errorf("cannot open the snapshot: %w", err)
@@ -195,7 +195,7 @@ func (s *Store) Received() (id string, index, term uint64, ok bool) {
 // regardless of the state's applied index, as when a leader missed the response and sends it again.
 func (s *Store) HasData(id string) bool {
 	l := s.dir.Newest()
-	return l != nil && l.ID() == id && l.Kind == Received
+	return l != nil && l.ID() == id && l.Kind == KindReceived
 }
 
 // Restored converts a received snapshot that the state now durably contains into a marker, and deletes its
@@ -207,13 +207,13 @@ func (s *Store) Restored(id string) error {
 	switch {
 	case l == nil || l.ID() != id:
 		return fmt.Errorf("shard %d has no snapshot %s", s.o.Shard, id)
-	case l.Kind == Marker:
+	case l.Kind == KindMetadataOnly:
 		return nil
 	case s.awaitsRestore(l) || s.o.State.Durable() < l.Index:
 		return fmt.Errorf("shard %d: cannot delete snapshot %s before it has been fully restored", s.o.Shard, id)
 	}
 	m := *l
-	m.Kind = Marker
+	m.Kind = KindMetadataOnly
 	m.Size = 0
 	return s.saveMetadataLocked(&m)
 }
@@ -233,7 +233,7 @@ func (s *Store) saveMetadata(l *Metadata) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.dir.Newest()
-	if old != nil && l.Kind == Marker && (old.Index > l.Index || s.awaitsRestore(old)) {
+	if old != nil && l.Kind == KindMetadataOnly && (old.Index > l.Index || s.awaitsRestore(old)) {
 		return nil
 	}
 	return s.saveMetadataLocked(l)

@@ -15,10 +15,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/sendapi/keys"
-	"quorumta/internal/test/testenv"
+	"quorumta/admin/api"
+	"quorumta/internal/testenv"
+	"quorumta/sendapi/keys"
 )
 
 // fillIn sets the fields of the open form, given as IDs and values.
@@ -53,7 +52,7 @@ func (o *operator) confirmRepeatedly(reason, want string) {
 func (o *operator) expectRecord(words string, count int) {
 	o.t.Helper()
 	o.await("the audit records for "+words, func() string {
-		var found api.Audit
+		var found api.AuditResponse
 		_ = o.node.Query(o.t.Context(), &found, append([]string{"audit"}, strings.Fields(words)...)...) // an error leaves no records
 		var counts []int
 		for _, a := range found.Records {
@@ -67,10 +66,10 @@ func TestActionsHappenOnceToWhatWasConfirmed(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
 	o := &operator{b, s, s.firstRunningNode()}
-	const sender = "once@" + scene.Well
+	const sender = "once@" + acceptingDomain
 	var id string
 	for range 3 {
-		id = path.Base(b.deliver(s, scene.Letter{From: sender, To: []string{"maria@" + scene.Full}, Subject: "Once"}))
+		id = path.Base(b.deliver(s, sampleMessage{From: sender, To: []string{"maria@" + fullMailboxDomain}, Subject: "Once"}))
 	}
 	o.checkWrongInput(id)
 
@@ -94,7 +93,7 @@ func TestActionsHappenOnceToWhatWasConfirmed(t *testing.T) {
 	o.await("the result on another node", o.text, []string{"Removed: 3 messages"}, "Not changed")
 	o.expectRecord("removed once-bulk", 3)
 
-	bounce := b.deliver(s, scene.Letter{To: []string{"maria@" + scene.Full}, Subject: "No sender"})
+	bounce := b.deliver(s, sampleMessage{To: []string{"maria@" + fullMailboxDomain}, Subject: "No sender"})
 	o.awaitPage("/message/"+path.Base(bounce), []string{"Remove…"}, "Bounce…")
 	o.awaitPage("/act/bounce?id="+path.Base(bounce), []string{"There is nothing to bounce", "use Remove instead"})
 	o.checkSuppressions()
@@ -123,7 +122,7 @@ func (o *operator) suppress(addresses ...string) {
 	known, err := os.ReadFile(file)
 	o.must(err)
 	o.must(os.WriteFile(file, append(known, line+"\n"...), 0o600))
-	body, err := json.Marshal(map[string]any{"key": "once", "from": "news@" + scene.Well, "to": addresses, "subject": "News", "text": "Hello."})
+	body, err := json.Marshal(map[string]any{"key": "once", "from": "news@" + acceptingDomain, "to": addresses, "subject": "News", "text": "Hello."})
 	o.must(err)
 	testenv.Retry(o.t, browserTimeout, 250*time.Millisecond, func() error {
 		r, err := http.NewRequestWithContext(o.t.Context(), http.MethodPost, "http://"+offsetPort(o.node.SMTP, apiPortOffset)+"/v1/MessageSend", bytes.NewReader(body))
@@ -141,15 +140,15 @@ func (o *operator) suppress(addresses ...string) {
 
 // checkSuppressions removes one of two suppressions, and mistypes the other.
 func (o *operator) checkSuppressions() {
-	const first, second = "a@" + scene.Strict, "b@" + scene.Strict
+	const first, second = "a@" + rejectingDomain, "b@" + rejectingDomain
 	o.suppress(first, second)
 	o.awaitCommand("suppression list", []string{first, second})
 	o.awaitPage("/app/news", []string{first, second})
 	o.click(`a[href*="/lift?address=a"]`)
 	o.confirmRepeatedly("once-asked", "Removed the suppression of "+first)
 	o.awaitPage("/app/news/lift", []string{"Remove a suppression?"})
-	o.expectRefusal("is not suppressed", "address", "bb@"+scene.Strict, "why", "once-asked")
+	o.expectRefusal("is not suppressed", "address", "bb@"+rejectingDomain, "why", "once-asked")
 	o.expectRefusal("not a valid email address", "address", "b", "why", "once-asked")
-	o.awaitPage("/app/news/suppressions?q="+scene.Strict, []string{second}, first)
+	o.awaitPage("/app/news/suppressions?q="+rejectingDomain, []string{second}, first)
 	o.expectRecord("once-asked", 1)
 }

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/cli"
 )
 
 // Command implements "quorumta demo".
@@ -21,26 +21,26 @@ type Command struct {
 }
 
 // Run validates the flags and runs the demo. Without --web, it fails if mail was lost.
-func (c *Command) Run(ctx context.Context, s console.Streams) error {
+func (c *Command) Run(ctx context.Context, s cli.Streams) error {
 	if c.Nodes < 1 || c.Nodes%2 == 0 {
-		return console.UsageError{Text: "--nodes must be an odd number, such as 1, 3 or 5"}
+		return cli.UsageError{Text: "--nodes must be an odd number, such as 1, 3 or 5"}
 	}
 	if c.Chaos && c.Nodes < 3 {
-		return console.UsageError{Text: "--chaos needs at least 3 nodes, so that a quorum remains when one is killed"}
+		return cli.UsageError{Text: "--chaos needs at least 3 nodes, so that a quorum remains when one is killed"}
 	}
 	if c.Chaos && c.View {
-		return console.UsageError{Text: "--chaos cannot be combined with --web; use the buttons in the web UI to kill nodes"}
+		return cli.UsageError{Text: "--chaos cannot be combined with --web; use the buttons in the web UI to kill nodes"}
 	}
 	binary, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("cannot locate the quorumta binary to start the nodes: %w", err)
 	}
-	o := Options{
+	o := options{
 		Binary: binary, Nodes: c.Nodes, For: c.For, Chaos: c.Chaos, Keep: c.Keep,
 		Rate: c.Rate, Sessions: c.Sessions,
 	}
 	if c.View {
-		return Show(ctx, o, s.Out)
+		return runWebDemo(ctx, o, s.Out)
 	}
 	if o.For == 0 {
 		o.For = 30 * time.Second
@@ -48,5 +48,5 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 			o.For = time.Minute
 		}
 	}
-	return Run(ctx, o, s.Out)
+	return runLoadDemo(ctx, o, s.Out)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"quorumta/internal/admin/api"
+	"quorumta/admin/api"
 )
 
 // paste replaces the content of the text box.
@@ -44,7 +44,7 @@ func (o *operator) submitTwice(form string) (pages []string) {
 }
 
 // expectOnce submits a form twice, and checks both pages and the resulting number of stored configurations.
-func (o *operator) expectOnce(form, want string, versions int) []api.Pushed {
+func (o *operator) expectOnce(form, want string, versions int) []api.StoredConfiguration {
 	o.t.Helper()
 	for _, page := range o.submitTwice(form) {
 		if !strings.Contains(page, want) {

@@ -11,13 +11,12 @@ import (
 	"os"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/trial"
-	"quorumta/bench/verdict"
 )
 
-// Options configures a demo run.
-type Options struct {
+// options configures a demo run.
+type options struct {
 	// Binary is the path of the quorumta binary that runs the nodes.
 	Binary string
 	Nodes  int
@@ -35,20 +34,20 @@ type Options struct {
 // drainTimeout is how long the queue may take to empty at the end.
 const drainTimeout = 2 * time.Minute
 
-// ErrBroken is returned when mail was lost, or was delivered when it should not have been.
-var ErrBroken = errors.New("the demo found lost or unexpected mail: see the table above; run it with --keep to keep the node logs")
+// errMailLost is returned when mail was lost, or was delivered when it should not have been.
+var errMailLost = errors.New("the demo found lost or unexpected mail: see the table above; run it with --keep to keep the node logs")
 
-// Run starts a cluster, relays mail through it and prints the result. It returns ErrBroken if an acknowledged
+// runLoadDemo starts a cluster, relays mail through it and prints the result. It returns errMailLost if an acknowledged
 // message was lost, or was duplicated without being marked in doubt.
-func Run(ctx context.Context, o Options, out io.Writer) error {
-	dir, cleanup, err := prepare(o, out)
+func runLoadDemo(ctx context.Context, o options, out io.Writer) error {
+	dir, cleanup, err := prepareDirectory(o, out)
 	if err != nil {
 		return err
 	}
 	defer cleanup()
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	t, err := trial.Start(starting, trial.Options{Binary: o.Binary, Dir: dir, Nodes: o.Nodes})
+	t, err := harness.StartTrial(starting, harness.TrialOptions{Binary: o.Binary, Dir: dir, Nodes: o.Nodes})
 	if err != nil {
 		return fmt.Errorf("cannot start the demo cluster: %w", err)
 	}
@@ -62,7 +61,7 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 		rate = "messages as fast as possible"
 	}
 	fmt.Fprintf(out, "Relaying %s to a test SMTP server for %g s.\n\n", rate, o.For.Seconds())
-	report, err := relay(ctx, o, newTimeline(t, l, out))
+	report, err := relayLoad(ctx, o, newTimeline(t, l, out))
 	if err != nil {
 		return err
 	}
@@ -73,9 +72,9 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	return printResult(out, v, report)
 }
 
-// prepare creates the directory for the nodes and announces their start. cleanup removes the directory
+// prepareDirectory creates the directory for the nodes and announces their start. cleanup removes the directory
 // unless it is to be kept.
-func prepare(o Options, out io.Writer) (dir string, cleanup func(), err error) {
+func prepareDirectory(o options, out io.Writer) (dir string, cleanup func(), err error) {
 	if dir, err = os.MkdirTemp("", "quorumta-demo-"); err != nil {
 		return "", nil, fmt.Errorf("cannot create a temporary directory for the demo: %w", err)
 	}
@@ -91,8 +90,8 @@ func prepare(o Options, out io.Writer) (dir string, cleanup func(), err error) {
 	return dir, func() { _ = os.RemoveAll(dir) }, nil
 }
 
-// relay sends the load while the timeline reports on it, then waits for the queue to empty.
-func relay(ctx context.Context, o Options, line *timeline) (load.Report, error) {
+// relayLoad sends the load while the timeline reports on it, then waits for the queue to empty.
+func relayLoad(ctx context.Context, o options, line *timeline) (load.Report, error) {
 	if err := line.begin(ctx); err != nil {
 		return load.Report{}, err
 	}
@@ -130,10 +129,10 @@ func relay(ctx context.Context, o Options, line *timeline) (load.Report, error) 
 }
 
 // printResult prints the final tally, or the full evidence if the run failed.
-func printResult(out io.Writer, v verdict.Verdict, r load.Report) error {
+func printResult(out io.Writer, v harness.Verdict, r load.Report) error {
 	fmt.Fprintf(out, "\nResult: accepted %d, delivered %d, lost %d, duplicated %d\n", v.Acknowledged, v.Delivered, v.Lost, v.SecondCopies)
 	if !v.OK() {
-		return errors.Join(v.Print(out), ErrBroken)
+		return errors.Join(v.Print(out), errMailLost)
 	}
 	if v.SecondCopies > 0 {
 		fmt.Fprintln(out, "  Duplicates come from deliveries cut off by a kill; the history records each.")

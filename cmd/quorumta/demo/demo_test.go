@@ -7,16 +7,16 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/verdict"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // A run with one kill reports each step once, in order, and ends with the tally.
 func TestChaosTimeline(t *testing.T) {
 	binary := testenv.Binary(t)
 	var out strings.Builder
-	if err := Run(t.Context(), Options{Binary: binary, Nodes: 3, For: 15 * time.Second, Chaos: true, Rate: 20, Sessions: 3}, &out); err != nil {
+	if err := runLoadDemo(t.Context(), options{Binary: binary, Nodes: 3, For: 15 * time.Second, Chaos: true, Rate: 20, Sessions: 3}, &out); err != nil {
 		t.Fatalf("Run() = %v, want success:\n%s", err, &out)
 	}
 	want := regexp.MustCompile(`^Starting 3 nodes .*
@@ -42,8 +42,8 @@ $`)
 
 func TestLostMailFailsTheDemo(t *testing.T) {
 	var out strings.Builder
-	err := printResult(&out, verdict.Verdict{Acknowledged: 5, Delivered: 4, Lost: 1}, load.Report{})
-	if text := out.String(); !errors.Is(err, ErrBroken) || !strings.Contains(text, "delivered 4, lost 1") || strings.Contains(text, "PASS") {
+	err := printResult(&out, harness.Verdict{Acknowledged: 5, Delivered: 4, Lost: 1}, load.Report{})
+	if text := out.String(); !errors.Is(err, errMailLost) || !strings.Contains(text, "delivered 4, lost 1") || strings.Contains(text, "PASS") {
 		t.Errorf("printResult() = %v, want ErrBroken and the loss reported:\n%s", err, text)
 	}
 }

@@ -9,8 +9,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // awaitRow opens a page until its table has a row with the given name whose columns have the wanted values.
@@ -40,9 +39,9 @@ func TestFiguresCountAnOperatorsBounces(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
 	base := s.URL(s.firstRunningNode())
-	sender := strings.ToLower(rand.Text()[:8]) + "@" + scene.Well
+	sender := strings.ToLower(rand.Text()[:8]) + "@" + acceptingDomain
 	for range 3 {
-		b.deliver(s, scene.Letter{From: sender, To: []string{"maria@" + scene.Full}, Subject: "Figures"})
+		b.deliver(s, sampleMessage{From: sender, To: []string{"maria@" + fullMailboxDomain}, Subject: "Figures"})
 	}
 	b.do(chromedp.Navigate(base + "/act/bounce?q=from:" + sender))
 	b.awaitText("Bounce 3 messages?")

@@ -18,11 +18,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"quorumta/bench/proc"
-	"quorumta/bench/trial"
-	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/test/certs"
-	"quorumta/internal/test/testenv"
+	"quorumta/bench/harness"
+	"quorumta/internal/testenv"
 )
 
 // floatingName is the host name of the floating address, which the certificates of all nodes cover.
@@ -32,7 +29,7 @@ const floatingName = "relay.test"
 // of n1 and n2.
 type namedNodes struct {
 	*operator
-	n1, n2, n3 *proc.Node
+	n1, n2, n3 *harness.Node
 }
 
 // originOf returns the base URL of a node of namedNodes.
@@ -44,23 +41,23 @@ func originOf(name, smtp string) string {
 func startNamedNodes(t *testing.T) *namedNodes {
 	testenv.SkipIfShort(t, "starts nodes")
 	dir := t.TempDir()
-	own := map[string]*certs.Cert{}
+	own := map[string]*testenv.Cert{}
 	var trusted []string
 	for _, name := range []string{"n1", "n2", "n3"} {
-		own[name] = certs.SelfSigned(t, name+".test", floatingName)
+		own[name] = testenv.SelfSignedCert(t, name+".test", floatingName)
 		key := sha256.Sum256(own[name].Leaf.RawSubjectPublicKeyInfo)
 		trusted = append(trusted, base64.StdEncoding.EncodeToString(key[:]))
 	}
 	o := &operator{browser: browse(t, chromedp.Flag("host-resolver-rules", "MAP *.test 127.0.0.1"), chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("ignore-certificate-errors-spki-list", strings.Join(trusted[:2], ",")))}
-	binary, err := testenv.Relay(t.TempDir())
+	binary, err := testenv.FindOrBuildBinary(t.TempDir())
 	o.must(err)
 	signer := filepath.Join(dir, "dkim.key")
-	o.must(os.WriteFile(signer, certs.New(t, certs.Spec{Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}).KeyPEM, 0o600))
+	o.must(os.WriteFile(signer, testenv.NewCert(t, testenv.CertSpec{Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}).KeyPEM, 0o600))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*browserTimeout)
 	defer cancel()
-	cluster, err := trial.Start(ctx, trial.Options{
-		Binary: binary, Dir: filepath.Join(dir, "nodes"), Nodes: 3, SinkTLS: certs.SelfSigned(t, "hop.test").Config(),
+	cluster, err := harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: binary, Dir: filepath.Join(dir, "nodes"), Nodes: 3, SinkTLS: testenv.SelfSignedCert(t, "hop.test").Config(),
 		Edit: func(name string, config []byte) []byte {
 			own[name].Write(t, filepath.Join(dir, "nodes", name, "mx.pem"), filepath.Join(dir, "nodes", name, "mx.key"))
 			smtp := smtpAddress(config)
@@ -70,7 +67,7 @@ func startNamedNodes(t *testing.T) *namedNodes {
 	o.must(err)
 	t.Cleanup(cluster.Close)
 	nodes := cluster.Cluster.Nodes
-	o.stage = &Stage{Trial: cluster}
+	o.stage = &webDemo{Trial: cluster}
 	o.node = nodes[0]
 	return &namedNodes{o, nodes[0], nodes[1], nodes[2]}
 }
@@ -132,12 +129,12 @@ func (b *browser) checkPhoneLayout(page string) {
 // floatingAddress forwards connections to the web UI of the node that holds it.
 type floatingAddress struct {
 	mu     sync.Mutex // guards the fields below
-	holder *proc.Node
+	holder *harness.Node
 	open   []net.Conn
 }
 
 // moveTo gives the address to a node, which resets the connections to the previous one.
-func (f *floatingAddress) moveTo(n *proc.Node) {
+func (f *floatingAddress) moveTo(n *harness.Node) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range f.open {
@@ -179,11 +176,11 @@ func TestLivePagesOnNodesWithTheirOwnNames(t *testing.T) {
 // checkUpdatesAfterClicks follows a delivery on a page whose controls have been used, and returns its path.
 func (c *namedNodes) checkUpdatesAfterClicks() string {
 	origin := originOf("n1", c.n1.SMTP)
-	c.run("site suspend --reason test --domain " + scene.Well)
+	c.run("site suspend --reason test --domain " + acceptingDomain)
 	c.enter(origin, "/")
 	var page string
 	testenv.Retry(c.t, browserTimeout, 100*time.Millisecond, func() error { // delivery learns of a suspension with a delay
-		c.mail("shop@"+scene.Well, "lena@"+scene.Well)
+		c.mail("shop@"+acceptingDomain, "lena@"+acceptingDomain)
 		c.do(chromedp.Navigate(origin+"/messages?q=is:open"), chromedp.Evaluate(`document.querySelector(".mail a")?.href ?? ""`, &page))
 		if page != "" {
 			c.do(chromedp.Navigate(page))
@@ -195,8 +192,8 @@ func (c *namedNodes) checkUpdatesAfterClicks() string {
 	})
 	c.do(chromedp.Evaluate(`document.querySelector("details").open = true;
 		document.querySelector("[data-copy]").focus(); getSelection().selectAllChildren(document.querySelector("h2"))`, nil))
-	c.run("site resume --domain " + scene.Well)
-	c.await("the message", c.text, []string{"Delivered to lena@", "TLS", "certificate not verified", "DKIM signature of " + scene.Well + ", selector s1"})
+	c.run("site resume --domain " + acceptingDomain)
+	c.await("the message", c.text, []string{"Delivered to lena@", "TLS", "certificate not verified", "DKIM signature of " + acceptingDomain + ", selector s1"})
 	c.awaitScript(`document.querySelector("details").open && document.activeElement.matches("[data-copy]") && !document.getElementById("answer").value.includes("suspended")`)
 	return strings.TrimPrefix(page, origin)
 }

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/test/nexthop"
+	"quorumta/smtp/smtptest"
 )
 
 // nextHop is an SMTP server whose reply to RCPT a test can change.
@@ -14,24 +14,24 @@ type nextHop struct {
 }
 
 // startNextHop starts a server that accepts all mail.
-func startNextHop(t *testing.T) *nextHop { return serveNextHop(t, new(nexthop.Server)) }
+func startNextHop(t *testing.T) *nextHop { return serveNextHop(t, new(smtptest.NextHop)) }
 
 // startSmarthost starts a server that offers AUTH PLAIN without TLS, and accepts only the given login.
 func startSmarthost(t *testing.T, user, password string) *nextHop {
 	login := func(givenUser, givenPassword string) error {
 		if givenUser != user || givenPassword != password {
-			return nexthop.Reply("535 5.7.8 Wrong password")
+			return smtptest.ReplyError("535 5.7.8 Wrong password")
 		}
 		return nil
 	}
-	return serveNextHop(t, &nexthop.Server{InsecureAuth: true, OnLogin: login})
+	return serveNextHop(t, &smtptest.NextHop{InsecureAuth: true, OnLogin: login})
 }
 
-func serveNextHop(t *testing.T, server *nexthop.Server) *nextHop {
+func serveNextHop(t *testing.T, server *smtptest.NextHop) *nextHop {
 	h := new(nextHop)
-	server.OnRcpt = func(nexthop.Message, string) error {
+	server.OnRcpt = func(smtptest.Message, string) error {
 		if line, _ := h.rcptReply.Load().(string); line != "" {
-			return nexthop.Reply(line)
+			return smtptest.ReplyError(line)
 		}
 		return nil
 	}

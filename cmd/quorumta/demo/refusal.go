@@ -5,10 +5,9 @@ import (
 	"context"
 	"encoding/json"
 
-	"quorumta/bench/proc"
+	"quorumta/admin/api"
+	"quorumta/bench/harness"
 	"quorumta/bench/sink"
-	"quorumta/bench/trial"
-	"quorumta/internal/admin/api"
 	"quorumta/mail"
 )
 
@@ -24,7 +23,7 @@ func (l *timeline) refuseNode(ctx, sending context.Context) error {
 	}
 	l.printf("The next hop refuses to relay for %s.", victim.Name)
 	var helper string
-	err = trial.Wait(sending, "another node to deliver", proc.QueryEvery, func() (bool, error) {
+	err = harness.WaitFor(sending, "another node to deliver", harness.QueryInterval, func() (bool, error) {
 		helper = l.findHelper(sending)
 		return helper != "", nil
 	})

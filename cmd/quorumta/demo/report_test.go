@@ -13,11 +13,10 @@ import (
 	"github.com/chromedp/chromedp"
 	"golang.org/x/crypto/bcrypt"
 
-	"quorumta/bench/trial"
-	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/admin/api"
-	"quorumta/internal/system/totals"
-	"quorumta/internal/test/testenv"
+	"quorumta/admin/api"
+	"quorumta/bench/harness"
+	"quorumta/internal/testenv"
+	"quorumta/queue/totals"
 )
 
 // startTeamNode starts a node that has delivered mail of the applications shop and billing, and returns the URL of its
@@ -30,14 +29,14 @@ func startTeamNode(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	binary, err := testenv.Relay(t.TempDir())
+	binary, err := testenv.FindOrBuildBinary(t.TempDir())
 	check(err)
 	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
 	check(err)
 	people := filepath.Join(t.TempDir(), "people")
 	check(os.WriteFile(people, fmt.Appendf(nil, "lena:%s\nmax:%[1]s\n", hash), 0o600))
 	var at string
-	one, err := trial.Start(t.Context(), trial.Options{Binary: binary, Dir: t.TempDir(), Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	one, err := harness.StartTrial(t.Context(), harness.TrialOptions{Binary: binary, Dir: t.TempDir(), Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		at = webAddress(smtpAddress(config))
 		rules := "\n  rcpt:\n    - {name: shop, if: sender.local == \"shop\", application: shop}\n    - {name: billing, application: billing}\n#"
 		return fmt.Appendf(nil, "%s\nweb: {listen: %q, tls: \"off\", passwords: %q, roles: {viewer: [lena]}, teams: [{applications: [shop], viewer: [max]}]}\n",
@@ -60,7 +59,7 @@ func startTeamNode(t *testing.T) string {
 	}
 	awaitDelivered(0)
 	for _, sender := range []string{"shop", "shop", "billing"} {
-		check(scene.Send(ctx, n.SMTP, scene.Letter{From: sender + "@us.example", To: []string{"ann@x.example", "bob@x.example"}, Subject: "Order"}))
+		check(sendSample(ctx, n.SMTP, sampleMessage{From: sender + "@us.example", To: []string{"ann@x.example", "bob@x.example"}, Subject: "Order"}))
 	}
 	awaitDelivered(6)
 	return "http://" + at

@@ -21,9 +21,8 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
-	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/test/nexthop"
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
+	"quorumta/smtp/smtptest"
 )
 
 var updateScreenshots = flag.Bool("screenshots", false, "write the screenshots of the web UI to docs/images")
@@ -51,15 +50,15 @@ func TestScreenshots(t *testing.T) {
 		{Name: "prefers-reduced-motion", Value: "reduce"}, // otherwise live updates are highlighted
 	}))
 	b.logIn(s)
-	const sender = "accounts@" + scene.Well // the background traffic does not use this address
-	b.send(s, scene.Letter{From: sender, To: []string{"maria@" + scene.Full, "lena@" + scene.Well, "tom@" + scene.Well}, Subject: "Invoice 2218"})
+	const sender = "accounts@" + acceptingDomain // the background traffic does not use this address
+	b.send(s, sampleMessage{From: sender, To: []string{"maria@" + fullMailboxDomain, "lena@" + acceptingDomain, "tom@" + acceptingDomain}, Subject: "Invoice 2218"})
 	b.reloadUntil(s.URL(s.firstRunningNode())+"/messages?q=from:"+sender, "Mailbox is full")
 	b.click(".mail a")
 	b.awaitText("Delivered to 2 other recipients")
 	b.awaitText("Route for")
 	b.screenshot(filepath.Join(dir, "web-message.png"))
 
-	b.reloadUntil(s.URL(s.firstRunningNode())+"/", "is refusing connections", scene.Full, "median latency")
+	b.reloadUntil(s.URL(s.firstRunningNode())+"/", "is refusing connections", fullMailboxDomain, "median latency")
 }
 
 // TestScreenshotsOfTheOverview checks and captures the overview on a normal day, and while a next hop accepts no mail.
@@ -136,9 +135,9 @@ func cropImage(t *testing.T, from, to string, heightPixels int) {
 
 // startDeferringHop starts a server that gives the reply to some recipients, and returns its address.
 func startDeferringHop(t *testing.T, reply string) string {
-	server := &nexthop.Server{OnRcpt: func(_ nexthop.Message, to string) error {
+	server := &smtptest.NextHop{OnRcpt: func(_ smtptest.Message, to string) error {
 		if strings.HasPrefix(to, deferredUser) {
-			return nexthop.Reply(reply)
+			return smtptest.ReplyError(reply)
 		}
 		return nil
 	}}
@@ -174,7 +173,7 @@ func (o *operator) sendTraffic(duration time.Duration) {
 		}
 		testenv.Retry(o.t, browserTimeout, 10*time.Millisecond, func() error {
 			node := o.stage.Cluster.Nodes[rand.IntN(len(o.stage.Cluster.Nodes))]
-			return scene.Send(o.t.Context(), node.SMTP, scene.Letter{From: sender, To: to, Subject: "Test"})
+			return sendSample(o.t.Context(), node.SMTP, sampleMessage{From: sender, To: to, Subject: "Test"})
 		})
 		perSecond := 4 + 1.5*math.Sin(float64(time.Now().Unix())/70)
 		time.Sleep(time.Duration(float64(time.Second) / perSecond))

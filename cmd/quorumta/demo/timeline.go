@@ -8,18 +8,17 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/bench/harness"
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
-	"quorumta/bench/trial"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/timeutil"
 )
 
 const (
-	// With --chaos, the first node is killed after firstKill and another every killEvery. Each stays
+	// With --chaos, the first node is killed after firstKillDelay and another every killInterval. Each stays
 	// down for downtime after the failover.
-	firstKill = 5 * time.Second
-	killEvery = 20 * time.Second
-	downtime  = 5 * time.Second
+	firstKillDelay = 5 * time.Second
+	killInterval   = 20 * time.Second
+	downtime       = 5 * time.Second
 	// stepTimeout limits the wait for a failover or a restart.
 	stepTimeout = time.Minute
 	// progressRows is the number of rows that a run without --chaos prints while mail flows.
@@ -29,20 +28,20 @@ const (
 // timeline prints one row for each event of the demo, with the message counts at that moment.
 // Only one goroutine uses it at a time.
 type timeline struct {
-	trial   *trial.Trial
+	trial   *harness.Trial
 	load    *load.Load
 	out     io.Writer
 	started time.Time
 }
 
 // newTimeline returns a timeline that reports on the cluster t and the load l.
-func newTimeline(t *trial.Trial, l *load.Load, out io.Writer) *timeline {
+func newTimeline(t *harness.Trial, l *load.Load, out io.Writer) *timeline {
 	return &timeline{trial: t, load: l, out: out}
 }
 
 // begin starts the clock and prints the heading and the first row.
 func (l *timeline) begin(ctx context.Context) error {
-	s, err := l.awaitStatus(ctx, "the cluster status", func(proc.Status) bool { return true })
+	s, err := l.awaitStatus(ctx, "the cluster status", func(harness.ClusterStatus) bool { return true })
 	if err != nil {
 		return err
 	}
@@ -66,7 +65,7 @@ func (l *timeline) printf(format string, args ...any) {
 func (l *timeline) reportProgress(sending context.Context, total time.Duration) {
 	for range progressRows {
 		before := l.load.Report().Acknowledged
-		if ctxtime.Wait(sending, total/(progressRows+1)) != nil {
+		if timeutil.SleepErr(sending, total/(progressRows+1)) != nil {
 			return
 		}
 		if l.load.Report().Acknowledged > before {
@@ -80,9 +79,9 @@ func (l *timeline) reportProgress(sending context.Context, total time.Duration) 
 // killNodes kills and restarts one node after another until sending ends. It completes a round that
 // has begun, so that all nodes are running when it returns nil.
 func (l *timeline) killNodes(ctx, sending context.Context, total time.Duration) error {
-	next := l.started.Add(min(firstKill, total/3))
-	for round := 0; ctxtime.Wait(sending, time.Until(next)) == nil && sending.Err() == nil; round++ {
-		next = time.Now().Add(killEvery)
+	next := l.started.Add(min(firstKillDelay, total/3))
+	for round := 0; timeutil.SleepErr(sending, time.Until(next)) == nil && sending.Err() == nil; round++ {
+		next = time.Now().Add(killInterval)
 		victim, shards, err := l.chooseVictim(ctx, round)
 		if err != nil {
 			return err
@@ -92,7 +91,7 @@ func (l *timeline) killNodes(ctx, sending context.Context, total time.Duration) 
 		if err := l.awaitFailover(ctx, victim, shards); err != nil {
 			return err
 		}
-		_ = ctxtime.Wait(sending, downtime) // restart at once if sending has ended
+		_ = timeutil.SleepErr(sending, downtime) // restart at once if sending has ended
 		if err := l.restart(ctx, victim); err != nil {
 			return err
 		}
@@ -101,9 +100,9 @@ func (l *timeline) killNodes(ctx, sending context.Context, total time.Duration) 
 }
 
 // chooseVictim returns a node that leads at least one shard, and those shards. The nodes take turns.
-func (l *timeline) chooseVictim(ctx context.Context, round int) (victim *proc.Node, shards []int, err error) {
+func (l *timeline) chooseVictim(ctx context.Context, round int) (victim *harness.Node, shards []int, err error) {
 	nodes := l.trial.Cluster.Nodes
-	_, err = l.awaitStatus(ctx, "a shard leader", func(s proc.Status) bool {
+	_, err = l.awaitStatus(ctx, "a shard leader", func(s harness.ClusterStatus) bool {
 		for i := 0; i < len(nodes) && len(shards) == 0; i++ {
 			victim = nodes[(round+i)%len(nodes)]
 			for _, shard := range s.Shards {
@@ -118,9 +117,9 @@ func (l *timeline) chooseVictim(ctx context.Context, round int) (victim *proc.No
 }
 
 // awaitFailover waits until other nodes lead the victim's shards, and prints the new leaders.
-func (l *timeline) awaitFailover(ctx context.Context, victim *proc.Node, shards []int) error {
-	s, err := l.awaitStatus(ctx, "the failover from "+victim.Name, func(s proc.Status) bool {
-		return !slices.ContainsFunc(s.Shards, func(shard proc.Shard) bool { return shard.Leader == "" || shard.Leader == victim.Name })
+func (l *timeline) awaitFailover(ctx context.Context, victim *harness.Node, shards []int) error {
+	s, err := l.awaitStatus(ctx, "the failover from "+victim.Name, func(s harness.ClusterStatus) bool {
+		return !slices.ContainsFunc(s.Shards, func(shard harness.ShardStatus) bool { return shard.Leader == "" || shard.Leader == victim.Name })
 	})
 	if err != nil {
 		return err
@@ -136,8 +135,8 @@ func (l *timeline) awaitFailover(ctx context.Context, victim *proc.Node, shards 
 }
 
 // restart starts a killed node and waits until it has applied everything committed while it was down.
-func (l *timeline) restart(ctx context.Context, n *proc.Node) error {
-	before, err := l.awaitStatus(ctx, "the cluster status", func(proc.Status) bool { return true })
+func (l *timeline) restart(ctx context.Context, n *harness.Node) error {
+	before, err := l.awaitStatus(ctx, "the cluster status", func(harness.ClusterStatus) bool { return true })
 	if err != nil {
 		return err
 	}
@@ -149,7 +148,7 @@ func (l *timeline) restart(ctx context.Context, n *proc.Node) error {
 	if err := n.WaitReady(starting); err != nil {
 		return fmt.Errorf("%s did not become ready after its restart: %w", n.Name, err)
 	}
-	if _, err := l.awaitStatus(ctx, n.Name+" to catch up", func(s proc.Status) bool { return s.Behind(before, n.Name) == "" }); err != nil {
+	if _, err := l.awaitStatus(ctx, n.Name+" to catch up", func(s harness.ClusterStatus) bool { return s.Behind(before, n.Name) == "" }); err != nil {
 		return err
 	}
 	l.printf("Restarted %s; it has rejoined and caught up.", n.Name)
@@ -157,11 +156,11 @@ func (l *timeline) restart(ctx context.Context, n *proc.Node) error {
 }
 
 // awaitStatus polls the cluster status until it lists shards and satisfies done.
-func (l *timeline) awaitStatus(ctx context.Context, description string, done func(proc.Status) bool) (s proc.Status, err error) {
+func (l *timeline) awaitStatus(ctx context.Context, description string, done func(harness.ClusterStatus) bool) (s harness.ClusterStatus, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	err = trial.Wait(ctx, description, proc.QueryEvery, func() (bool, error) {
-		s = proc.Status{}
+	err = harness.WaitFor(ctx, description, harness.QueryInterval, func() (bool, error) {
+		s = harness.ClusterStatus{}
 		return l.trial.Cluster.Query(ctx, &s, "cluster", "status") == nil && len(s.Shards) > 0 && done(s), nil
 	})
 	return s, err

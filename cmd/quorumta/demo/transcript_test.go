@@ -16,14 +16,14 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"quorumta/bench/proc"
-	"quorumta/internal/security/login/hash"
-	"quorumta/internal/sendapi/keys"
-	"quorumta/internal/test/testenv"
+	"quorumta/bench/harness"
+	"quorumta/internal/testenv"
+	"quorumta/security/login"
+	"quorumta/sendapi/keys"
 )
 
 // talk sends lines to a node from a loopback address, and waits until the node has closed the connection.
-func (o *operator) talk(from string, node *proc.Node, lines ...string) {
+func (o *operator) talk(from string, node *harness.Node, lines ...string) {
 	o.t.Helper()
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	conn, err := dialer.DialContext(o.t.Context(), "tcp", node.SMTP)
@@ -47,7 +47,7 @@ func TestTranscripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	password, err := hash.Generate("sesame")
+	password, err := login.GenerateHash("sesame")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func (o *operator) checkLayout(name, axe string) {
 
 // watchNextHop follows a failing login on the command line, and ends the capture with an interrupt.
 func (o *operator) watchNextHop(isp *nextHop) {
-	binary, err := testenv.Relay(o.t.TempDir())
+	binary, err := testenv.FindOrBuildBinary(o.t.TempDir())
 	o.must(err)
 	out, err := os.Create(filepath.Join(o.t.TempDir(), "out"))
 	o.must(err)

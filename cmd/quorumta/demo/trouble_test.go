@@ -18,10 +18,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"quorumta/bench/proc"
-	"quorumta/bench/trial"
-	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/test/testenv"
+	"quorumta/bench/harness"
+	"quorumta/internal/testenv"
 )
 
 var troubleScreenshots = flag.String("trouble-screenshots", "", "write a screenshot of each kind of trouble to this directory")
@@ -29,9 +27,9 @@ var troubleScreenshots = flag.String("trouble-screenshots", "", "write a screens
 // operator watches a cluster in a browser and on the command line.
 type operator struct {
 	*browser
-	stage *Stage
+	stage *webDemo
 	// node serves the pages and runs the commands.
-	node *proc.Node
+	node *harness.Node
 }
 
 // operate starts a cluster without background traffic in dir, and logs in to its web UI. edit changes each
@@ -39,20 +37,20 @@ type operator struct {
 func operate(t *testing.T, dir string, nodes int, edit func([]byte) []byte, web ...string) *operator {
 	t.Helper()
 	b := browse(t)
-	binary, err := testenv.Relay(t.TempDir())
+	binary, err := testenv.FindOrBuildBinary(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*browserTimeout)
 	defer cancel()
-	cluster, err := trial.Start(ctx, trial.Options{Binary: binary, Dir: dir, Nodes: nodes, Edit: func(_ string, config []byte) []byte {
+	cluster, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: binary, Dir: dir, Nodes: nodes, Edit: func(_ string, config []byte) []byte {
 		return fmt.Appendf(edit(config), "web: {listen: %q, %s}\n", webAddress(smtpAddress(config)), strings.Join(append(web, "tls: off"), ", "))
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Close)
-	o := &operator{b, &Stage{Trial: cluster}, cluster.Cluster.Nodes[0]}
+	o := &operator{b, &webDemo{Trial: cluster}, cluster.Cluster.Nodes[0]}
 	b.do(chromedp.EmulateViewport(screenshotWidth, 600))
 	b.logIn(o.stage)
 	return o
@@ -76,7 +74,7 @@ func (o *operator) run(command string) {
 // mail sends a message to the recipients. The null sender, "", causes no bounce.
 func (o *operator) mail(from string, to ...string) {
 	o.t.Helper()
-	o.send(o.stage, scene.Letter{From: from, To: to, Subject: "Test"})
+	o.send(o.stage, sampleMessage{From: from, To: to, Subject: "Test"})
 }
 
 // reconfigure replaces text in the node's configuration and pushes the result.
@@ -228,7 +226,7 @@ func TestOverviewReportsConfigurationErrors(t *testing.T) {
 	isp := startSmarthost(t, "relay", "right")
 	plain := startNextHop(t)
 	dir := t.TempDir()
-	invalid, key := testenv.Address(t).String(), filepath.Join(dir, "shop.example.key")
+	invalid, key := testenv.ReserveAddress(t).String(), filepath.Join(dir, "shop.example.key")
 	o := operate(t, filepath.Join(dir, "nodes"), 1, withRouters(fmt.Sprintf(`transports: [{name: isp, smtp: {auth: {user: relay, password: outdated, over: clear}}}]
 dkim: [{name: news, if: sender.local == "news", selector: '"s1"', key: '"%s/" + from.domain + ".key"'}]
 `, dir), routeTo("isp", isp.address, ", transport: isp"), routeTo("typo", invalid, ""), routeTo("secure", plain.address, ", tls: require")))
@@ -266,10 +264,10 @@ dkim: [{name: news, if: sender.local == "news", selector: '"s1"', key: '"%s/" + 
 
 func TestOverviewReportsFullDisk(t *testing.T) {
 	t.Parallel()
-	testenv.Root(t, "to mount a small file system")
+	testenv.RequireRoot(t, "to mount a small file system")
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=400m"); err != nil {
-		testenv.Absent(t, "needs to mount a tmpfs: "+err.Error())
+		testenv.SkipMissing(t, "needs to mount a tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 	o := operate(t, filepath.Join(dir, "nodes"), 1, func(config []byte) []byte {
@@ -321,7 +319,7 @@ func (o *operator) watchFailover(fail func()) {
 	o.t.Helper()
 	send := func() string {
 		for _, n := range o.stage.Cluster.Nodes {
-			_ = scene.Send(o.t.Context(), n.SMTP, scene.Letter{From: sender, To: []string{"bob@else.example"}}) // a node may be down
+			_ = sendSample(o.t.Context(), n.SMTP, sampleMessage{From: sender, To: []string{"bob@else.example"}}) // a node may be down
 		}
 		return o.text()
 	}

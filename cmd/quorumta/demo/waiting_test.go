@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
-
-	"quorumta/cmd/quorumta/demo/scene"
 )
 
 // startHangingHop returns the address of a server that lets clients connect but never greets them.
@@ -26,7 +24,7 @@ func (o *operator) mailThroughAllNodes(count int) {
 	for i := range count {
 		node := o.stage.Cluster.Nodes[i%len(o.stage.Cluster.Nodes)]
 		to := fmt.Sprint("user", i, "@", []string{"alpha", "beta"}[i%2], ".example")
-		o.must(scene.Send(o.t.Context(), node.SMTP, scene.Letter{From: sender, To: []string{to}, Subject: "Test"}))
+		o.must(sendSample(o.t.Context(), node.SMTP, sampleMessage{From: sender, To: []string{to}, Subject: "Test"}))
 	}
 }
 

@@ -21,15 +21,14 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"quorumta/bench/trial"
-	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/test/testenv"
+	"quorumta/bench/harness"
+	"quorumta/internal/testenv"
 )
 
 // shared is the cluster used by all tests in this file, because it takes seconds to start.
 var shared struct {
 	once   sync.Once
-	stage  *Stage
+	stage  *webDemo
 	binary string
 	dir    string
 	err    error
@@ -46,17 +45,17 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-func stage(t *testing.T) *Stage {
+func stage(t *testing.T) *webDemo {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
 	shared.once.Do(func() {
 		if shared.dir, shared.err = os.MkdirTemp("", "quorumta-view-"); shared.err != nil {
 			return
 		}
-		if shared.binary, shared.err = testenv.Relay(shared.dir); shared.err != nil {
+		if shared.binary, shared.err = testenv.FindOrBuildBinary(shared.dir); shared.err != nil {
 			return
 		}
-		shared.stage, shared.err = Begin(context.Background(), shared.binary, filepath.Join(shared.dir, "nodes"), 3)
+		shared.stage, shared.err = startWebDemo(context.Background(), shared.binary, filepath.Join(shared.dir, "nodes"), 3)
 	})
 	if shared.err != nil {
 		t.Fatal(shared.err)
@@ -83,7 +82,7 @@ type browser struct {
 
 func browse(t *testing.T, more ...chromedp.ExecAllocatorOption) *browser {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(browserTimeout),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.RequireProgram(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(browserTimeout),
 		chromedp.DisableGPU, chromedp.Flag("disable-lcd-text", true), chromedp.Flag("disable-features", disabledFeatures))
 	allocated, cancel := chromedp.NewExecAllocator(t.Context(), append(options, more...)...)
 	t.Cleanup(cancel)
@@ -125,7 +124,7 @@ func (b *browser) try(actions ...chromedp.Action) error {
 }
 
 // logIn logs in to the web UI with a login link.
-func (b *browser) logIn(s *Stage) {
+func (b *browser) logIn(s *webDemo) {
 	b.t.Helper()
 	link, err := s.Link(b.t.Context())
 	if err != nil {
@@ -185,15 +184,15 @@ func clickLive(selector string) chromedp.ActionFunc {
 }
 
 // send submits a message to a node, retrying while the node is too busy.
-func (b *browser) send(s *Stage, l scene.Letter) {
+func (b *browser) send(s *webDemo, l sampleMessage) {
 	b.t.Helper()
 	testenv.Retry(b.t, browserTimeout, 100*time.Millisecond, func() error {
-		return scene.Send(b.t.Context(), s.Cluster.Nodes[0].SMTP, l)
+		return sendSample(b.t.Context(), s.Cluster.Nodes[0].SMTP, l)
 	})
 }
 
 // deliver sends a message and returns the URL of its page once a search finds it.
-func (b *browser) deliver(s *Stage, l scene.Letter) (page string) {
+func (b *browser) deliver(s *webDemo, l sampleMessage) (page string) {
 	b.t.Helper()
 	marker := strings.ToLower(rand.Text()[:12])
 	l.Subject += " " + marker
@@ -215,32 +214,32 @@ const sceneVerdict = "Mail is being accepted, but not delivered to"
 func TestPagesRenderAndAreAccessible(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
-	message := b.deliver(s, scene.Letter{From: "pages@" + scene.Well, To: []string{"maria@" + scene.Full, "lena@" + scene.Well}, Subject: "Invoice 2218"})
+	message := b.deliver(s, sampleMessage{From: "pages@" + acceptingDomain, To: []string{"maria@" + fullMailboxDomain, "lena@" + acceptingDomain}, Subject: "Invoice 2218"})
 	base := s.URL(s.firstRunningNode())
 	axe := axeSource(t)
 	for _, page := range []struct{ at, want string }{
 		{base + "/", sceneVerdict},
 		{base + "/messages", "Search examples"},
-		{base + "/messages?q=" + scene.Full, "452 4.2.2 Mailbox is full"},
+		{base + "/messages?q=" + fullMailboxDomain, "452 4.2.2 Mailbox is full"},
 		{message, "Deferred for maria@campus.example: the mailbox is full"},
 		{base + "/sites", "Active destinations"},
-		{base + "/site/" + scene.Away, "connection refused"},
+		{base + "/site/" + unreachableDomain, "connection refused"},
 		{base + "/cluster", "can be stopped safely"},
 		{base + "/apps", "1 webhook is failing"},
 		{base + "/app/shop", "Webhook orders of shop is failing"},
 		{base + "/act/hold?id=" + path.Base(message), "Other operators can read this later."},
 		{base + "/act/edit?id=" + path.Base(message), "The recipients that are still queued"},
-		{base + "/act?q=" + scene.Full, "Choose an action"},
-		{base + "/site/" + scene.Away + "/suspend", "Duration"},
+		{base + "/act?q=" + fullMailboxDomain, "Choose an action"},
+		{base + "/site/" + unreachableDomain + "/suspend", "Duration"},
 		{base + "/node/n2/stop", "Safe to stop?"},
 		{base + "/charts?last=hour", "Recipients per minute"},
-		{base + "/charts?of=domain&name=" + scene.Full + "&last=week", "Mail to campus.example in the last week"},
-		{base + "/senders", "pages@" + scene.Well},
+		{base + "/charts?of=domain&name=" + fullMailboxDomain + "&last=week", "Mail to campus.example in the last week"},
+		{base + "/senders", "pages@" + acceptingDomain},
 		{base + "/messages?q=is:refused", "was rejected by the rule “listed”"},
 		{base + "/audit?class=admin", "Created a web UI login link"},
 		{base + "/site/new.example/reroute", "Next hops"},
 		{base + "/login", "Password login is not configured."},
-		{base + "/messages?q=mraia@" + scene.Full, "Did you mean maria@campus.example?"},
+		{base + "/messages?q=mraia@" + fullMailboxDomain, "Did you mean maria@campus.example?"},
 	} {
 		for _, size := range [][2]int64{{1400, 900}, {380, 800}} {
 			var sideways bool
@@ -303,7 +302,7 @@ func TestAccessibilityCheckFindsPlantedViolations(t *testing.T) {
 // axeSource returns the source of axe-core, which checks pages for accessibility.
 func axeSource(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(testenv.NPM(t, "axe-core@4"), "axe-core/axe.min.js"))
+	text, err := os.ReadFile(filepath.Join(testenv.InstallNPMPackage(t, "axe-core@4"), "axe-core/axe.min.js"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -315,7 +314,7 @@ func TestMarkupStaysText(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
 	const markup = `<img src=x onerror=document.title='broken'><b>bold</b>`
-	page := b.deliver(s, scene.Letter{From: `"<b>bold</b>"@` + scene.Well, To: []string{"maria@" + scene.Full}, Subject: markup})
+	page := b.deliver(s, sampleMessage{From: `"<b>bold</b>"@` + acceptingDomain, To: []string{"maria@" + fullMailboxDomain}, Subject: markup})
 	for _, at := range []string{page, s.URL(s.firstRunningNode()) + "/messages?q=subject:onerror", s.URL(s.firstRunningNode()) + "/messages?q=%3Cb%3Ebold%3C/b%3E", s.URL(s.firstRunningNode()) + "/site/%3Cb%3Ebold%3C%2Fb%3E", s.URL(s.firstRunningNode()) + "/senders?last=hour"} {
 		var bold int
 		var title string
@@ -337,8 +336,8 @@ func TestQueueActionsInWebUI(t *testing.T) {
 }
 
 // checkMessageActions retries, holds, releases, edits, reroutes and bounces one message.
-func (b *browser) checkMessageActions(s *Stage) {
-	page := b.deliver(s, scene.Letter{From: "acts@" + scene.Well, To: []string{"maria@" + scene.Full}, Subject: "Offer"})
+func (b *browser) checkMessageActions(s *webDemo) {
+	page := b.deliver(s, sampleMessage{From: "acts@" + acceptingDomain, To: []string{"maria@" + fullMailboxDomain}, Subject: "Offer"})
 	b.do(chromedp.Navigate(page))
 	b.click(`form[action="/act/retry"] button`)
 	b.awaitText("Retried")
@@ -367,10 +366,10 @@ func (b *browser) checkMessageActions(s *Stage) {
 }
 
 // checkBulkRemoval removes the results of a search.
-func (b *browser) checkBulkRemoval(s *Stage) {
-	const others = "many@" + scene.Well
+func (b *browser) checkBulkRemoval(s *webDemo) {
+	const others = "many@" + acceptingDomain
 	for range 3 {
-		b.deliver(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Many"})
+		b.deliver(s, sampleMessage{From: others, To: []string{"maria@" + fullMailboxDomain}, Subject: "Many"})
 	}
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/messages?q=from:" + others))
 	b.awaitText("3 messages")
@@ -378,7 +377,7 @@ func (b *browser) checkBulkRemoval(s *Stage) {
 	b.click(`a[href^="/act/remove"]`)
 	b.awaitText("Remove 3 messages?")
 	// A message that arrives after the count is not affected.
-	b.send(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Later"})
+	b.send(s, sampleMessage{From: others, To: []string{"maria@" + fullMailboxDomain}, Subject: "Later"})
 	b.do(chromedp.SendKeys("#why", "a test", chromedp.ByQuery), follow("form.panel button"))
 	b.awaitText("Removed: 3 messages")
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/messages?q=from:" + others + "+is:open"))
@@ -387,7 +386,7 @@ func (b *browser) checkBulkRemoval(s *Stage) {
 
 // sendUntilSuspended returns the page of the first copy of a message that a new suspension stops. Delivery learns of a
 // suspension slightly later than the web UI.
-func (b *browser) sendUntilSuspended(s *Stage, l scene.Letter) string {
+func (b *browser) sendUntilSuspended(s *webDemo, l sampleMessage) string {
 	b.t.Helper()
 	page := b.deliver(s, l)
 	testenv.Retry(b.t, browserTimeout, 100*time.Millisecond, func() error {
@@ -404,8 +403,8 @@ func (b *browser) sendUntilSuspended(s *Stage, l scene.Letter) string {
 }
 
 // checkSuspensions suspends and resumes destinations and a sender.
-func (b *browser) checkSuspensions(s *Stage) {
-	site := s.URL(s.firstRunningNode()) + "/site/" + scene.Away
+func (b *browser) checkSuspensions(s *webDemo) {
+	site := s.URL(s.firstRunningNode()) + "/site/" + unreachableDomain
 	b.do(chromedp.Navigate(site), follow(`a[href$="/suspend"]`), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
 	b.awaitText("is suspended")
 	b.do(follow(`a[href$="/resume"]`), follow("form.panel button"))
@@ -414,10 +413,10 @@ func (b *browser) checkSuspensions(s *Stage) {
 	// Mail that arrives during a suspension is also suspended.
 	for _, x := range []struct {
 		at, mail string
-		to       scene.Letter
+		to       sampleMessage
 	}{
-		{"/site/" + scene.Leisure, "mail to " + scene.Leisure, scene.Letter{From: "acts@" + scene.Well, To: []string{"ann@" + scene.Leisure}, Subject: "Wait"}},
-		{"/of/sender/junk@" + scene.Well, "mail from junk@" + scene.Well, scene.Letter{From: "junk@" + scene.Well, To: []string{"lena@" + scene.Well}, Subject: "Wait"}},
+		{"/site/" + slowDomain, "mail to " + slowDomain, sampleMessage{From: "acts@" + acceptingDomain, To: []string{"ann@" + slowDomain}, Subject: "Wait"}},
+		{"/of/sender/junk@" + acceptingDomain, "mail from junk@" + acceptingDomain, sampleMessage{From: "junk@" + acceptingDomain, To: []string{"lena@" + acceptingDomain}, Subject: "Wait"}},
 	} {
 		at := s.URL(s.firstRunningNode()) + x.at
 		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys("#why", "junk", chromedp.ByQuery), follow("form.panel button"))
@@ -444,15 +443,15 @@ func (b *browser) checkSuspensions(s *Stage) {
 func TestResendAndRerouteInWebUI(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
-	page := b.deliver(s, scene.Letter{From: "again@" + scene.Well, To: []string{"lnea@" + scene.Strict, "tom@" + scene.Well}, Subject: "Once more"})
+	page := b.deliver(s, sampleMessage{From: "again@" + acceptingDomain, To: []string{"lnea@" + rejectingDomain, "tom@" + acceptingDomain}, Subject: "Once more"})
 	b.do(chromedp.Navigate(page))
 	b.awaitText("It can be resent until")
 	var to, seen string
 	fill := func() {
-		b.do(chromedp.SetValue("#recipients", "lena@"+scene.Strict, chromedp.ByQuery), chromedp.SendKeys("#why", "a typing error", chromedp.ByQuery), follow("form.panel button"))
+		b.do(chromedp.SetValue("#recipients", "lena@"+rejectingDomain, chromedp.ByQuery), chromedp.SendKeys("#why", "a typing error", chromedp.ByQuery), follow("form.panel button"))
 	}
 	b.do(follow(`a[href$="/resend"]`), chromedp.Value("#recipients", &to, chromedp.ByQuery), chromedp.Value("[name=seen]", &seen, chromedp.ByQuery))
-	if to != "lnea@"+scene.Strict {
+	if to != "lnea@"+rejectingDomain {
 		t.Errorf("the resend form suggests %q, want the failed recipient", to)
 	}
 	fill()
@@ -507,7 +506,7 @@ func TestAdminCertificateLogsIn(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*browserTimeout)
 	defer cancel()
 	var at string
-	one, err := trial.Start(ctx, trial.Options{Binary: shared.binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	one, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: shared.binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		at = webAddress(smtpAddress(config))
 		return append(config, []byte("view: {listen: \""+at+"\"}\n")...)
 	}})

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"strings"
 
-	"quorumta/internal/policy/taint"
 	"quorumta/mail"
+	"quorumta/policy/taint"
 )
 
 // parseAddress parses an address in header syntax (RFC 5322, section 3.4). The domain or the local-part may be

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/system/filestamp"
-	"quorumta/internal/system/memo"
-	"quorumta/internal/system/textfile"
+	"quorumta/internal/fileutil"
+	"quorumta/internal/memo"
+	"quorumta/internal/textfile"
 )
 
 const (
@@ -58,7 +58,7 @@ type fileKey struct {
 
 // file is one loaded version of a file.
 type file struct {
-	stamp    filestamp.Stamp
+	stamp    fileutil.Stamp
 	lastUsed time.Time // time of the last use
 	table    *Table
 	text     string // content of an included file
@@ -68,7 +68,7 @@ type file struct {
 	// replaced is when this version replaced an older one, or zero.
 	replaced time.Time
 	// rejected is the stamp of a later version that was not admitted. Files.mu guards it.
-	rejected filestamp.Stamp
+	rejected fileutil.Stamp
 }
 
 // Lookup returns the entry for the first of keys that the file contains. The keys must be normalized with
@@ -93,11 +93,11 @@ func (f *Files) Preload(path string) { _, _, _ = f.refresh(fileKey{path: path}) 
 func (f *Files) Revalidate(path string) {
 	u := fileKey{path: path}
 	digest, err := f.Memo.FileDigest(path)
-	stamp, _ := filestamp.Stat(path) // the zero stamp matches no file
+	stamp, _ := fileutil.ReadStamp(path) // the zero stamp matches no file
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if x := f.known[u]; x != nil && err == nil && x.stamp == stamp && x.digest != digest {
-		x.stamp = filestamp.Stamp{}
+		x.stamp = fileutil.Stamp{}
 	}
 }
 
@@ -129,7 +129,7 @@ func (f *Files) Changing(since time.Time) bool {
 	}
 	f.mu.Unlock()
 	for path, x := range used {
-		stamp, err := filestamp.Stat(path)
+		stamp, err := fileutil.ReadStamp(path)
 		if (!x.replaced.IsZero() && !x.replaced.Before(since)) || (err == nil && stamp != x.stamp && stamp != x.rejected) {
 			return true
 		}
@@ -230,7 +230,7 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	r := f.reading[u]
 	if x != nil {
 		x.lastUsed = f.Now()
-		if stamp := filestamp.Of(info); stamp == x.stamp || stamp.ModifiedWithin(settleTime, x.lastUsed) {
+		if stamp := fileutil.StampOf(info); stamp == x.stamp || stamp.ModifiedWithin(settleTime, x.lastUsed) {
 			return x, nil, nil
 		}
 	}
@@ -302,7 +302,7 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 	if before != nil && !u.list && f.Admit != nil && f.Admit(u.path) != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		before.rejected = filestamp.Of(info)
+		before.rejected = fileutil.StampOf(info)
 		return before, nil
 	}
 	p, digest, err := memo.LoadFile(f.Memo, u.path, u.list, func(raw []byte) *parsedFile { return parseFile(raw, u.list) })
@@ -321,7 +321,7 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 	if f.Told != nil && len(p.problems) > 0 {
 		f.Told(u.path, slices.Clone(p.problems))
 	}
-	return &file{stamp: filestamp.Of(info), table: p.table, text: p.text, parsed: p, digest: digest}, nil
+	return &file{stamp: fileutil.StampOf(info), table: p.table, text: p.text, parsed: p, digest: digest}, nil
 }
 
 // parsedFile is the immutable result of parsing a file. All files with the same content share it.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode"
 
-	"quorumta/internal/policy/taint"
 	"quorumta/mail"
+	"quorumta/policy/taint"
 )
 
 // Kind is the type of an Item.
@@ -56,7 +56,7 @@ type SyntaxError struct {
 
 // Error returns the offending item and the cause.
 func (m *SyntaxError) Error() string {
-	return fmt.Sprintf("%q: %v", shorten(taint.Plain(m.Item)), m.Err)
+	return fmt.Sprintf("%q: %v", shorten(taint.Unmark(m.Item)), m.Err)
 }
 
 // Unwrap returns the cause.
@@ -183,7 +183,7 @@ func cleanReplyText(text string) string {
 			return ' '
 		}
 		return r
-	}, taint.Plain(text)))
+	}, taint.Unmark(text)))
 }
 
 // skipSeparators removes leading separators and comments from s.
@@ -329,9 +329,9 @@ func parseNonAddress(s string) (Item, error) {
 		if text == "" {
 			return Item{}, errors.New("missing command after |")
 		}
-		return Item{Kind: Command, Text: taint.Command(text)}, nil
+		return Item{Kind: Command, Text: taint.SafeCommand(text)}, nil
 	case '/':
-		path, err := taint.Path(s)
+		path, err := taint.SafePath(s)
 		return Item{Kind: File, Text: path}, err
 	}
 	kind, text, ok := cutDirective(s)
@@ -346,7 +346,7 @@ func parseNonAddress(s string) (Item, error) {
 		if !strings.HasPrefix(text, "/") {
 			return Item{}, errors.New("expected an absolute path in the :include: directive")
 		}
-		path, err := taint.Path(text)
+		path, err := taint.SafePath(text)
 		return Item{Kind: Include, Text: path}, err
 	case kind == Blackhole && text != "":
 		return Item{}, errors.New("unexpected text after :blackhole:, which takes no argument")

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // oddities is an aliases file with unusual syntax that Postfix, Exim and this package all accept.
@@ -35,7 +35,7 @@ null: /dev/null
 `
 
 func TestTableMatchesPostfix(t *testing.T) {
-	postalias := testenv.Program(t, "postfix", "postalias")
+	postalias := testenv.RequireProgram(t, "postfix", "postalias")
 	dir := t.TempDir()
 	path := filepath.Join(dir, "aliases")
 	for name, text := range map[string]string{path: oddities, filepath.Join(dir, "main.cf"): "compatibility_level = 3.6\n"} {
@@ -101,8 +101,8 @@ nowhere:
 `
 
 func TestExpansionMatchesExim(t *testing.T) {
-	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
-	testenv.Root(t, "Exim reads no configuration of another user's")
+	exim := testenv.RequireProgram(t, "exim4-daemon-light", "exim4")
+	testenv.RequireRoot(t, "Exim reads no configuration of another user's")
 	// In Exim's lsearch an empty line or comment ends an entry. In aliases(5) and here, the entry continues.
 	eximOddities := strings.NewReplacer("# in between\n", "", "\n\n", "\n").Replace(oddities)
 	dir := t.TempDir()

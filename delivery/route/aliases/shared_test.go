@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/system/memo"
+	"quorumta/internal/memo"
 )
 
 // writeOld writes a file with a constant modification time.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/system/memo"
+	"quorumta/internal/memo"
 	"quorumta/mail"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/system/memo"
+	"quorumta/internal/memo"
 )
 
 // Warnings returns warnings about entries that Postfix or Exim would handle differently. owned is set if the

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
 // Headers yields the addresses in the fields that record a delivery. An empty result omits the field.

@@ -8,21 +8,21 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/policy"
-	"quorumta/internal/policy/taint"
 	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/taint"
 )
 
 var (
-	// ErrAddress means that the address does not yield a valid mailbox name.
-	ErrAddress = errors.New("the address is not a valid mailbox name")
-	// ErrSetup means that the transport is misconfigured.
-	ErrSetup = errors.New("transport is misconfigured")
+	// errBadMailboxName means that the address does not yield a valid mailbox name.
+	errBadMailboxName = errors.New("the address is not a valid mailbox name")
+	// errMisconfigured means that the transport is misconfigured.
+	errMisconfigured = errors.New("transport is misconfigured")
 )
 
-// MailboxPath returns the absolute path of the mailbox for recipient i, from the path expression or, if that is nil,
+// mailboxPath returns the absolute path of the mailbox for recipient i, from the path expression or, if that is nil,
 // from the alias. It rejects addresses that could escape the intended directory.
-func MailboxPath(path *policy.Text, m *transport.Message, i int) (string, error) {
+func mailboxPath(path *policy.Text, m *transport.Message, i int) (string, error) {
 	facts := m.Again.Facts(i)
 	if path == nil {
 		return parsePath(facts.Data)
@@ -30,31 +30,31 @@ func MailboxPath(path *policy.Text, m *transport.Message, i int) (string, error)
 	to := m.Recipients[i].Address
 	for _, part := range []string{to.Local, to.Domain} {
 		if strings.ContainsAny(part, "/\x00") || strings.HasPrefix(part, ".") {
-			return "", ErrAddress
+			return "", errBadMailboxName
 		}
 	}
 	text, err := path.Marked(facts)
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", ErrSetup, err)
+		return "", fmt.Errorf("%w: %w", errMisconfigured, err)
 	}
 	return parsePath(text)
 }
 
 // parsePath validates a path from an expression or alias, which must be clean and absolute.
 func parsePath(marked string) (string, error) {
-	text, err := taint.Path(marked)
+	text, err := taint.SafePath(marked)
 	if err != nil {
-		return "", ErrAddress
+		return "", errBadMailboxName
 	}
 	if !filepath.IsAbs(text) || filepath.Clean(text) != strings.TrimSuffix(text, "/") {
-		return "", fmt.Errorf(`%w: the mailbox path %q must be absolute and contain no ".", ".." or empty components`, ErrSetup, text)
+		return "", fmt.Errorf(`%w: the mailbox path %q must be absolute and contain no ".", ".." or empty components`, errMisconfigured, text)
 	}
 	return filepath.Clean(text), nil
 }
 
-// FromLine returns the mbox "From " line (RFC 4155, appendix A). It uses local time, as other local programs
+// fromLine returns the mbox "From " line (RFC 4155, appendix A). It uses local time, as other local programs
 // do.
-func FromLine(from mail.Address, now time.Time) string {
+func fromLine(from mail.Address, now time.Time) string {
 	sender := from.String()
 	if from.IsNull() {
 		sender = "MAILER-DAEMON"

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/config/strict"
-	"quorumta/internal/config/value"
+	"quorumta/config/strict"
+	"quorumta/config/value"
 )
 
 func TestDefaultsMatchConfiguration(t *testing.T) {

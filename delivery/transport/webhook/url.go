@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"quorumta/internal/policy"
+	"quorumta/policy"
 )
 
 // errUnsafeURL means that a value from the message cannot be inserted into the URL safely.
@@ -14,7 +14,7 @@ var errUnsafeURL = errors.New("the address cannot be used in the webhook URL")
 
 // expandURL returns the URL for a recipient. Each value is escaped or validated for its position, so that it
 // cannot extend beyond a path segment, a query value or the host name (RFC 3986, section 2.4).
-func expandURL(t *policy.Template, f *policy.Facts) (string, error) {
+func expandURL(t *policy.Template, f *policy.Input) (string, error) {
 	filled := map[int]bool{} // the path segments that contain a value
 	text, err := t.Fill(f, func(before, _, value string) (string, error) {
 		_, rest, _ := strings.Cut(before, "://")

@@ -6,15 +6,15 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 func TestExpandURLEscapesValues(t *testing.T) {
 	for _, value := range []string{
 		"a&to=admin@x.example", "a+b c", "a/b", "a?b#c", "a%2Fb", "a;b=c", "..", ".", "...", "ä\x7f", "", "a=b", `a"b`, "a,b:@$",
 	} {
-		f := &policy.Facts{Rcpt: mail.Address{Local: value, Domain: "them.example"}}
+		f := &policy.Input{Rcpt: mail.Address{Local: value, Domain: "them.example"}}
 		text, err := expandURL(template(t, "https://h.example/mail/${rcpt.local}/x?to=${rcpt.local}&y=1#${rcpt.local}"), f)
 		if value == "." || value == ".." {
 			if err == nil {
@@ -37,7 +37,7 @@ func TestExpandURLEscapesValues(t *testing.T) {
 			t.Errorf("value %q: path segment = %q, %v, want the value", value, got, err)
 		}
 	}
-	dots := &policy.Facts{Rcpt: mail.Address{Local: ".", Domain: "them.example"}}
+	dots := &policy.Input{Rcpt: mail.Address{Local: ".", Domain: "them.example"}}
 	if text, err := expandURL(template(t, "https://h.example/mail/${rcpt.local}${rcpt.local}?x=/../"), dots); err == nil {
 		t.Errorf("two values formed a .. segment: %s", text)
 	}
@@ -45,7 +45,7 @@ func TestExpandURLEscapesValues(t *testing.T) {
 		t.Errorf("a configured .. segment was rejected: %v", err)
 	}
 	for local, want := range map[string]string{"info": "https://info.them.example/x", "me@evil.example/": "", "a:b": "", "a#": "", "a b": ""} {
-		text, err := expandURL(template(t, "https://${rcpt.local}.${rcpt.domain}/x"), &policy.Facts{Rcpt: mail.Address{Local: local, Domain: "them.example"}})
+		text, err := expandURL(template(t, "https://${rcpt.local}.${rcpt.domain}/x"), &policy.Input{Rcpt: mail.Address{Local: local, Domain: "them.example"}})
 		if text != want || (err != nil) != (want == "") {
 			t.Errorf("%s in the host: expandURL() = %q, %v, want %q", local, text, err, want)
 		}

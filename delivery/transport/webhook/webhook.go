@@ -16,9 +16,9 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/local"
-	"quorumta/internal/policy"
-	"quorumta/internal/system/httproots"
+	"quorumta/internal/tlsutil"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // Options configure a Transport. Zero values have defaults only where noted.
@@ -63,7 +63,7 @@ func New(o Options) *Transport {
 		o.Now = time.Now
 	}
 	return &Transport{o: o, client: &http.Client{
-		Transport: httproots.Follow(&http.Transport{
+		Transport: tlsutil.WithSystemRoots(&http.Transport{
 			DialContext:           (&net.Dialer{Timeout: o.Timeout}).DialContext,
 			TLSClientConfig:       o.TLS,
 			TLSHandshakeTimeout:   o.Timeout,
@@ -126,7 +126,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	var respBody string
 	if err == nil {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
-		respBody = local.Clean(redactTarget(string(text), request.URL))
+		respBody = local.SanitizeOutput(redactTarget(string(text), request.URL))
 		_ = resp.Body.Close()
 	}
 	body.stopReads()
@@ -170,7 +170,7 @@ func (c *conn) newRequest(ctx context.Context, m *transport.Message, body *body)
 }
 
 // metadataHeaders returns the request headers that describe the message.
-func metadataHeaders(m *transport.Message, f *policy.Facts) map[string]string {
+func metadataHeaders(m *transport.Message, f *policy.Input) map[string]string {
 	kind := "message/rfc822"
 	if m.UTF8 {
 		kind = "message/global" // RFC 6532, section 3.7

@@ -16,19 +16,19 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/policy"
-	"quorumta/internal/test/certs"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
+	"quorumta/policy"
 )
 
 // source implements transport.Source.
 type source struct {
 	content string
-	facts   policy.Facts
+	facts   policy.Input
 }
 
 func (s source) Open() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(s.content)), nil }
-func (s source) Facts(int) *policy.Facts      { return &s.facts }
+func (s source) Facts(int) *policy.Input      { return &s.facts }
 
 func message(content, to string) *transport.Message {
 	rcpt := mail.Address{Local: to, Domain: "them.example"}
@@ -36,7 +36,7 @@ func message(content, to string) *transport.Message {
 	return &transport.Message{
 		ID: "03e6nkxc0001w1vmbsd5", From: from, Recipients: []mail.Recipient{{Address: rcpt}},
 		Size: int64(len(content)), Content: strings.NewReader(content),
-		Again: source{content, policy.Facts{Sender: from, Rcpt: rcpt, ClientIP: netip.MustParseAddr("192.0.2.9"), Login: "robot"}},
+		Again: source{content, policy.Input{Sender: from, Rcpt: rcpt, ClientIP: netip.MustParseAddr("192.0.2.9"), Login: "robot"}},
 	}
 }
 
@@ -289,8 +289,8 @@ func TestUntrustedCertificateIsRejected(t *testing.T) {
 
 func TestRepairedSystemBundleNeedsNoReload(t *testing.T) {
 	s := serve(t, true, func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })
-	install := certs.SystemBundle(t)
-	install(certs.NewCA(t).Leaf)
+	install := testenv.SystemCABundle(t)
+	install(testenv.NewCA(t).Leaf)
 	x := New(Options{URL: template(t, s.URL)})
 	if _, err := send(t, x, message("x\r\n", "a")); err == nil {
 		t.Error("Send() trusts a server whose CA is not in the bundle")

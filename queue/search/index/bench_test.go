@@ -13,9 +13,8 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 var messages = flag.Int("messages", 100_000, "how many messages BenchmarkFind has in the index")
@@ -44,7 +43,7 @@ func fill(b *testing.B, s *shard, count int) {
 
 // BenchmarkFind searches for rare values among many messages.
 func BenchmarkFind(b *testing.B) {
-	rows := &memory.Rows{}
+	rows := &state.MemoryRows{}
 	id := mail.NewMessageID(time.Now(), 1, [5]byte{})
 	state.Apply(rows, rows, 1, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: time.Now(), Events: []event.Event{
 		&event.Accepted{ID: id, Size: 1, Content: []byte("x"), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}},
@@ -57,7 +56,7 @@ func BenchmarkFind(b *testing.B) {
 	go func() { x.Run(ctx); close(ended) }()
 	defer func() { cancel(); <-ended }()
 	find := func(typed string) (found int, err error) {
-		q, err := words.Parse(typed, time.Now())
+		q, err := syntax.Parse(typed, time.Now())
 		if err != nil {
 			return 0, err
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 )
 
 // nearlyFullFS is a disk with an adjustable amount of free space.

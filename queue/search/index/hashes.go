@@ -9,9 +9,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"quorumta/mail"
-	"quorumta/mail/encoded"
+	"quorumta/mail/header"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 )
 
 // The field that a mark belongs to. These letters are hashed into the stored marks.
@@ -47,7 +47,7 @@ func (m *termHasher) add(of byte, text string) {
 
 // addWords adds a mark for each word of text.
 func (m *termHasher) addWords(of byte, text string) {
-	m.words = words.AppendPlain(m.words[:0], text)
+	m.words = syntax.AppendPlain(m.words[:0], text)
 	for rest := m.words; len(rest) > 0; {
 		word, next, _ := bytes.Cut(rest, []byte(" "))
 		m.text = append(append(m.text[:0], of), word...)
@@ -109,25 +109,25 @@ func (m *termHasher) eventHashes(e event.Event) []uint64 {
 	case *event.Deferred:
 		m.addAttempt(&e.Attempt)
 	case *event.Failed:
-		m.add(ofState, words.Failed)
+		m.add(ofState, syntax.Failed)
 		m.addAttempt(&e.Attempt)
 	case *event.Expired:
-		m.add(ofState, words.Expired)
+		m.add(ofState, syntax.Expired)
 		m.addAttempt(&e.Attempt)
 	case *event.Bounced:
-		m.add(ofState, words.Bounced)
+		m.add(ofState, syntax.Bounced)
 	case *event.BounceReceived:
-		m.add(ofState, words.Bounced)
+		m.add(ofState, syntax.Bounced)
 		m.addAttempt(&event.Attempt{Host: e.Source.Reporter, Reply: e.Reply})
 	case *event.Removed:
-		m.add(ofState, words.Removed)
+		m.add(ofState, syntax.Removed)
 	case *event.Expanded:
 		for i := range e.Into {
 			m.addAddress(ofRecipient, e.Into[i].Address)
 		}
 	case *event.Edited:
 		if len(e.Drop) > 0 {
-			m.add(ofState, words.Removed)
+			m.add(ofState, syntax.Removed)
 		}
 		for i := range e.Add {
 			m.addAddress(ofRecipient, e.Add[i].Address)
@@ -146,8 +146,8 @@ func (m *termHasher) addAccepted(e *event.Accepted) {
 	for i := range e.Envelope.Recipients {
 		m.addAddress(ofRecipient, e.Envelope.Recipients[i].Address)
 	}
-	m.add(ofHeaderID, words.PlainID(e.HeaderID))
-	m.addWords(ofSubject, encoded.Words(e.Subject))
+	m.add(ofHeaderID, syntax.PlainID(e.HeaderID))
+	m.addWords(ofSubject, header.DecodeWords(e.Subject))
 	m.add(ofClient, e.Client.IP)
 	m.addDomain(ofClient, e.Client.Name)
 	if e.Client.Helo != e.Client.Name {
@@ -162,7 +162,7 @@ func (m *termHasher) addAccepted(e *event.Accepted) {
 	m.add(ofApp, e.AssignedName())
 	m.add(ofOwner, e.Owner().String())
 	for _, tag := range e.Application.Tags {
-		for _, text := range words.TagTexts(tag) {
+		for _, text := range syntax.TagTexts(tag) {
 			m.add(ofTag, text)
 		}
 	}
@@ -193,13 +193,13 @@ type Clause struct {
 
 // Clauses translates q into clauses that every matching message satisfies. An empty result means that the
 // index cannot help.
-func Clauses(q words.Query) []Clause {
+func Clauses(q syntax.Query) []Clause {
 	var all []Clause
 	var accepted [][]uint64
 	for i := range q.Terms {
 		t := &q.Terms[i]
 		switch hashes := termHashes(t); {
-		case t.Kind == words.Is:
+		case t.Kind == syntax.Is:
 			all = append(all, stateClause(t)...)
 		case t.Not || len(hashes) == 0 || (q.Partial && t.MayBePartial()): // the index cannot narrow the search by this term
 		case slices.Contains(acceptedKinds, t.Kind):
@@ -222,21 +222,21 @@ func Clauses(q words.Query) []Clause {
 }
 
 // acceptedKinds are the kinds of terms that depend only on the Accepted event.
-var acceptedKinds = []words.Kind{words.From, words.Subject, words.HeaderID, words.Client, words.Login, words.App, words.Application, words.Tag}
+var acceptedKinds = []syntax.Kind{syntax.From, syntax.Subject, syntax.HeaderID, syntax.Client, syntax.Login, syntax.App, syntax.Application, syntax.Tag}
 
 // fieldsByKind lists the fields that each kind of term searches.
-var fieldsByKind = map[words.Kind][]byte{
-	words.Address: {ofSender, ofRecipient, ofHeaderID, ofLogin}, words.Place: {ofSender, ofRecipient, ofClient, ofHost, ofLogin},
-	words.HeaderID: {ofHeaderID}, words.To: {ofRecipient}, words.From: {ofSender}, words.Host: {ofHost}, words.Client: {ofClient},
-	words.Login: {ofLogin}, words.App: {ofApp}, words.Application: {ofOwner}, words.Tag: {ofTag},
-	words.Text: {ofSubject, ofReply}, words.Subject: {ofSubject}, words.Reply: {ofReply},
+var fieldsByKind = map[syntax.Kind][]byte{
+	syntax.Address: {ofSender, ofRecipient, ofHeaderID, ofLogin}, syntax.Place: {ofSender, ofRecipient, ofClient, ofHost, ofLogin},
+	syntax.HeaderID: {ofHeaderID}, syntax.To: {ofRecipient}, syntax.From: {ofSender}, syntax.Host: {ofHost}, syntax.Client: {ofClient},
+	syntax.Login: {ofLogin}, syntax.App: {ofApp}, syntax.Application: {ofOwner}, syntax.Tag: {ofTag},
+	syntax.Text: {ofSubject, ofReply}, syntax.Subject: {ofSubject}, syntax.Reply: {ofReply},
 }
 
 // termHashes returns the alternative marks for a term: one list for its value, or one for each word of a text
 // term.
-func termHashes(t *words.Term) (lists [][]uint64) {
+func termHashes(t *syntax.Term) (lists [][]uint64) {
 	texts := []string{t.Text}
-	if t.Kind == words.Text || t.Kind == words.Subject || t.Kind == words.Reply {
+	if t.Kind == syntax.Text || t.Kind == syntax.Subject || t.Kind == syntax.Reply {
 		texts = strings.Fields(t.Text)
 	}
 	for _, text := range texts {
@@ -255,17 +255,17 @@ func termHashes(t *words.Term) (lists [][]uint64) {
 }
 
 // stateClause returns the clause for a possibly negated "is:" term, or nil if delivered messages match.
-func stateClause(t *words.Term) []Clause {
+func stateClause(t *syntax.Term) []Clause {
 	var m termHasher
 	c := Clause{}
-	for _, name := range words.States() {
-		if words.MatchesState(name, t.Text) == t.Not {
+	for _, name := range syntax.States() {
+		if syntax.MatchesState(name, t.Text) == t.Not {
 			continue
 		}
 		switch {
-		case name == words.Delivered:
+		case name == syntax.Delivered:
 			return nil // nearly all messages match
-		case words.MatchesState(name, words.Open):
+		case syntax.MatchesState(name, syntax.Open):
 			c.Open = true
 		default:
 			m.add(ofState, name)

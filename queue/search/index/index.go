@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/internal/system/compaction"
-	"quorumta/internal/system/ctxtime"
+	"quorumta/internal/compaction"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
 )
@@ -259,7 +259,7 @@ func (x *Index) follow(ctx context.Context) error {
 		}
 		pause := done.pause(time.Since(start))
 		if !done.more {
-			pause = ctxtime.UntilTick(pause)
+			pause = timeutil.UntilAlignedTick(pause)
 		}
 		select {
 		case <-time.After(pause):

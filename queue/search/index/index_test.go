@@ -11,20 +11,19 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
-	"quorumta/queue/search/words"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 // startIndex runs an index of an empty shard until the test ends.
 func startIndex(t *testing.T, fs vfs.FS) (x *Index, views *atomic.Int64) {
 	t.Helper()
 	views = new(atomic.Int64)
-	rows, records := &memory.Rows{}, &feed.Feed[state.Record]{}
+	rows, records := &state.MemoryRows{}, &feed.Feed[state.Record]{}
 	x = New(Options{Dir: fs.PathJoin(t.TempDir(), "index"), FS: fs, Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		View: func(_ uint16, f func(state.Reader)) error { views.Add(1); f(rows); return nil }})
 	x.Follow(1, records)
@@ -247,7 +246,7 @@ func TestCommonMarksAreFound(t *testing.T) {
 	}
 	s.mu.Unlock()
 	for typed, want := range map[string]int{"subject:red": 0, "subject:red subject:7": 10, "subject:blue subject:green": 0, "subject:7": 30} {
-		q, err := words.Parse(typed, time.Now())
+		q, err := syntax.Parse(typed, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,10 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 func TestExpiredDaysFreeDiskSpaceWithoutNewMail(t *testing.T) {
@@ -35,7 +34,7 @@ func TestExpiredDaysFreeDiskSpaceWithoutNewMail(t *testing.T) {
 	s.segments = []segment{{day: day}}
 	before := db.Metrics().Total().TablesSize
 
-	rows := &memory.Rows{}
+	rows := &state.MemoryRows{}
 	later := acceptedRecord(0, 1)
 	state.Apply(rows, rows, 1, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: later.ID, At: later.At, Events: []event.Event{later.Event}}}})
 	x.o.View = func(_ uint16, f func(state.Reader)) error {

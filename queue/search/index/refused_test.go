@@ -11,10 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"quorumta/internal/test/testenv"
+	"quorumta/internal/testenv"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
-	"quorumta/queue/state/memory"
 )
 
 // refusing returns a file system whose n-th write fails.
@@ -42,7 +41,7 @@ func TestIndexSurvivesAnyFailedWrite(t *testing.T) {
 // survives runs an index whose n-th write fails, and reports whether that write happened.
 func survives(t *testing.T, n int64) bool {
 	fs, refused := refusing(n)
-	rows, records := &memory.Rows{}, &feed.Feed[state.Record]{}
+	rows, records := &state.MemoryRows{}, &feed.Feed[state.Record]{}
 	x := New(Options{Dir: "index", FS: fs, Log: slog.New(slog.DiscardHandler),
 		View: func(_ uint16, f func(state.Reader)) error { f(rows); return nil }})
 	x.Follow(1, records)

@@ -53,7 +53,7 @@ type written struct {
 // view calls f with the shard's state. The index uses timestamps as positions in the log, so it
 // reads them as they are stored.
 func (s *shard) view(f func(state.Reader)) error {
-	return s.index.o.View(s.id, func(r state.Reader) { f(state.Raw(r)) })
+	return s.index.o.View(s.id, func(r state.Reader) { f(state.WithRawTimestamps(r)) })
 }
 
 // reset discards the in-memory state after the store has been deleted.
@@ -119,7 +119,7 @@ func (s *shard) load() error {
 		return nil
 	}
 	var last time.Time
-	if s.view(func(r state.Reader) { last = state.LastTime(r) }) != nil {
+	if s.view(func(r state.Reader) { last = state.LastTimestamp(r) }) != nil {
 		return nil // the replica is not open yet
 	}
 	covered, err := s.index.get(shardKey(rowCovered, s.id))
@@ -298,8 +298,8 @@ func (s *shard) finish() error {
 // prune deletes the rows of days whose history has expired.
 func (s *shard) prune() error {
 	err := s.view(func(r state.Reader) {
-		s.first = keys.DayOf(state.LastTime(r))
-		if days := state.Days(r); len(days) > 0 {
+		s.first = keys.DayOf(state.LastTimestamp(r))
+		if days := state.HistoryDays(r); len(days) > 0 {
 			s.first = min(days[0], s.first)
 		}
 	})
@@ -366,7 +366,7 @@ func (s *shard) continueBackfill() (more bool, err error) {
 	}
 	viewed := s.view(func(r state.Reader) {
 		if p.until.IsZero() {
-			p.until = state.LastTime(r)
+			p.until = state.LastTimestamp(r)
 		}
 		if !p.queuedPhase {
 			p.queuedPhase = !p.readCompleted(r, add)
@@ -403,7 +403,7 @@ func (b *backfill) admit(id mail.MessageID) bool {
 
 // readCompleted passes the next completed messages to add, and reports whether more remain.
 func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
-	for _, day := range state.Days(r) {
+	for _, day := range state.HistoryDays(r) {
 		if day < b.day {
 			continue
 		}
@@ -428,7 +428,7 @@ func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32
 
 // readQueued passes the next queued messages to add, and reports whether more remain.
 func (b *backfill) readQueued(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
-	today := keys.DayOf(state.LastTime(r))
+	today := keys.DayOf(state.LastTimestamp(r))
 	state.EachQueued(r, b.lastID, func(id mail.MessageID) bool {
 		more = !b.admit(id)
 		if more {

@@ -1,0 +1,346 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/mail"
+	"quorumta/queue"
+	"quorumta/queue/leader"
+	"quorumta/queue/query"
+	"quorumta/queue/search"
+	"quorumta/queue/state"
+)
+
+// commandTarget holds the mail that a queue command is about: the recipients that selection matches, in one message or, if id
+// is "", in all.
+type commandTarget struct {
+	id        mail.MessageID
+	selection query.Selection
+}
+
+// parseTarget validates the parts that the requests of all queue commands share. visit reads the kind of mail
+// that the command changes. It is nil if changing too much mail does no harm.
+func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, selection api.Selection, all bool, visit mailVisitor) (t commandTarget, err error) {
+	switch {
+	case by == "":
+		return t, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
+	case id == "" && selection.Empty() && !all:
+		return t, invalidArgumentf("no messages selected; give a message ID or a selection, or set \"all\" to select every message")
+	case id == "":
+		t.selection, err = s.selection(ctx, selection)
+		if err != nil || selection.Query == "" {
+			return t, err
+		}
+		return t, checkQueryForChange(ctx, selection, t.selection, visit)
+	case !selection.Empty():
+		return t, invalidArgumentf("a message ID cannot be combined with a selection")
+	}
+	if t.id, err = mail.ParseMessageID(string(id)); err != nil {
+		return t, invalidArgumentf("%q: %v", id, err)
+	}
+	return t, nil
+}
+
+// restrict limits a target to the caller's scope and, if it is one message, to the recipients that m is about.
+func (s *Server) restrict(ctx context.Context, t commandTarget, m api.RecipientMatch) (_ commandTarget, err error) {
+	switch {
+	case t.id != "":
+		t.selection, err = s.selection(ctx, api.Selection{Query: m.MatchingQuery})
+	case m.MatchingQuery != "":
+		err = invalidArgumentf("\"matching\" requires a message ID; use \"query\" to select messages")
+	}
+	return t, err
+}
+
+// A dry run lists up to maxPreviewed messages, and stops listing after maxPreviewedRecipients.
+const maxPreviewed, maxPreviewedRecipients = 100, 10_000
+
+// resultBuilder builds the result of a queue command from its effects. It is not safe for concurrent use.
+type resultBuilder struct {
+	*api.Result
+	recipients int
+	// hideCopies is set if the caller cannot see blind copies.
+	hideCopies bool
+	// listIDs is set if the caller wants Result.IDs.
+	listIDs bool
+}
+
+// newTally returns an empty tally for the caller.
+func (s *Server) newTally(ctx context.Context, dryRun bool) *resultBuilder {
+	return &resultBuilder{Result: &api.Result{DryRun: dryRun}, hideCopies: s.scope(ctx) != nil}
+}
+
+// add counts the effect on one message.
+func (t *resultBuilder) add(e queue.Effect) {
+	switch {
+	case e.Unknown:
+		t.AddUnknown(1)
+	case e.Skipped != "":
+		t.AddSkipped(e.Skipped, e.ID)
+		if e.Skipped == queue.SkippedUntilUpgrade {
+			t.Add(api.Result{NeedUpgrade: []mail.MessageID{e.ID}})
+		}
+	default:
+		t.AddChanged(1)
+		if len(e.Recipients) > 0 {
+			var addresses []string
+			for _, n := range e.Recipients {
+				addresses = append(addresses, e.Message.Recipients[n].Address.String())
+			}
+			t.AddPartial(e.ID, addresses)
+		}
+		if t.DryRun && len(t.Messages) < maxPreviewed && t.recipients < maxPreviewedRecipients {
+			t.preview(e)
+		}
+	}
+}
+
+// warnIfUnlocated turns queue.ErrUnlocated into a warning, and returns any other error.
+func (t *resultBuilder) warnIfUnlocated(err error) error {
+	if errors.Is(err, queue.ErrUnlocated) {
+		t.Warn(err.Error())
+		return nil
+	}
+	return err
+}
+
+// preview lists a message in a dry run, with only the recipients that would change if there are others.
+func (t *resultBuilder) preview(e queue.Effect) {
+	view := search.NewView(nil, e.Message, t.hideCopies)
+	if view.Message == nil {
+		return
+	}
+	m := presentMessage(&view, e.Message, time.Now())
+	m.Recipients = slices.DeleteFunc(m.Recipients, func(r api.Recipient) bool {
+		_, changed := slices.BinarySearch(e.Recipients, r.Index)
+		return len(e.Recipients) > 0 && !changed
+	})
+	t.Messages = append(t.Messages, m)
+	t.recipients += len(m.Recipients)
+}
+
+// explained returns the result of t, with the wait reasons of the messages that a dry run lists.
+func (s *Server) explained(ctx context.Context, t *resultBuilder) *api.Result {
+	if api.IsUnaudited(ctx) { // nobody sees the messages
+		return t.Result
+	}
+	s.fillWaitReasons(ctx, t.Messages)
+	if s.scope(ctx) != nil {
+		for i := range t.Messages {
+			hideSharedReasons(&t.Messages[i])
+		}
+	}
+	return t.Result
+}
+
+// change applies a change to the target.
+func (s *Server) change(ctx context.Context, c queue.Change, to commandTarget) (*api.Result, error) {
+	c.KeepQuarantine = func(m *state.Message) bool {
+		return s.requirePrivilege(ctx, api.PrivilegeReleaseQuarantine, &m.Accepted) != nil
+	}
+	t := s.newTally(ctx, c.DryRun)
+	count := func(e queue.Effect) {
+		t.add(e)
+		warnOfKeptQuarantine(t.Result, c, e)
+		if c.Act == queue.ActionRemove && e.Skipped == "" && s.wasInFlight(ctx, e) {
+			t.InFlight++
+		}
+	}
+	if to.id == "" {
+		err := s.queue.ChangeAll(ctx, c, to.selection, count)
+		err = t.warnIfUnlocated(err)
+		return partialResult(s.explained(ctx, t), err)
+	}
+	e, err := s.queue.ChangeOne(ctx, c, to.id, to.selection)
+	if err != nil {
+		return nil, err
+	}
+	if e.Skipped == queue.SkippedQuarantined {
+		return nil, missingPrivilege(api.PrivilegeReleaseQuarantine)
+	}
+	count(e)
+	return s.explained(ctx, t), nil
+}
+
+// wasInFlight reports whether a removal has found a delivery in progress for a recipient that it removed.
+func (s *Server) wasInFlight(ctx context.Context, e queue.Effect) bool {
+	if e.Message == nil {
+		_, history, _ := s.queue.Show(ctx, e.ID) // the removal has succeeded in any case
+		return slices.ContainsFunc(search.Recipients(history, nil, time.Time{}), func(r search.Recipient) bool { return r.MayBeDelivered })
+	}
+	return slices.ContainsFunc(e.Message.QueuedAmong(e.Recipients), func(n uint32) bool {
+		r := &e.Message.Recipients[n]
+		return r.Phase == state.InFlight && (!r.Copy || s.scope(ctx) == nil)
+	})
+}
+
+// applyAction holds, releases, retries, removes or resumes one message or the selected messages.
+func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
+	c := queue.Change{Act: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
+	if q.Retry && (c.Act != queue.ActionRelease || q.ID == "" || len(q.Recipients) > 0) {
+		return nil, invalidArgumentf("\"retry\" requires the release of a message by its ID, without recipients")
+	}
+	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, c.Act) {
+		return nil, invalidArgumentf("unknown action %q; use hold, release, retry, remove or resume", q.Action)
+	}
+	visit := s.visitQueued
+	if c.Act == queue.ActionRetry || c.Act == queue.ActionHold {
+		visit = nil
+	}
+	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, visit)
+	if err == nil {
+		to, err = s.restrict(ctx, to, q.RecipientMatch)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case len(q.Recipients) == 0:
+		if c.Act == queue.ActionRetry && !c.DryRun && s.sites.RetryPastCutoff != nil {
+			s.sites.RetryPastCutoff()
+		}
+		return s.change(ctx, c, to)
+	case to.id == "":
+		return nil, invalidArgumentf("a message ID is required when recipients are specified")
+	}
+	return s.releaseRecipients(ctx, c, to.id, q.Recipients)
+}
+
+// rerouteMessages overrides the next hops of one message or of the selected messages.
+func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*api.Result, error) {
+	if err := s.checkHosts(q.Hosts); err != nil {
+		return nil, err
+	}
+	c := queue.Change{Act: queue.ActionReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
+	if q.Retry && q.ID == "" {
+		return nil, invalidArgumentf("\"retry\" requires a message ID")
+	}
+	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, s.visitQueued)
+	if err == nil {
+		to, err = s.restrict(ctx, to, q.RecipientMatch)
+	}
+	if err != nil {
+		return nil, err
+	}
+	done, err := s.change(ctx, c, to)
+	s.warnOfOlderNodes(done, q.Hosts)
+	return done, err
+}
+
+// resumeRestored releases all messages that are suspended because they were restored from a backup. Shards are
+// resumed as a whole, so the result comes from counting before and afterward.
+func (s *Server) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api.Result, error) {
+	by := actorName(ctx, q.By)
+	if by == "" {
+		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
+	}
+	before, uncounted := s.queue.Count(ctx)
+	if err := s.queue.Resume(ctx, by); err != nil {
+		return nil, err
+	}
+	done := api.ChangedResult(int(before.Restored))
+	if uncounted != nil || len(before.Stale) > 0 {
+		done.Warn("some shards could not be counted, so more messages may have been released")
+	} else if before.Restored == 0 && len(before.Suspended) == 0 {
+		done.Warn("no restored mail was waiting to be released")
+	}
+	return done, nil
+}
+
+// bounceMessages returns one message, or the selected recipients, to their senders.
+func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api.Result, error) {
+	by := actorName(ctx, q.By)
+	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.visitQueued)
+	if err == nil {
+		to, err = s.restrict(ctx, to, q.RecipientMatch)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case s.bounce == nil:
+		return nil, invalidArgumentf("this node does not deliver mail; send the request to another node")
+	case to.id != "" && to.selection == (query.Selection{}) && !q.DryRun:
+		return singleChangeResult(s.bounce(ctx, to.id, nil, by, q.Reason))
+	}
+	var mu sync.Mutex // guards t
+	t := s.newTally(ctx, q.DryRun)
+	bouncePage := func(_ uint16, page []query.Target) (failed error) {
+		for _, target := range page {
+			e, refusal := queue.Effect{ID: target.Message.Accepted.ID, Skipped: queue.SkippedFailed}, ""
+			if failed == nil {
+				e, refusal, failed = s.bounceSelected(ctx, target, by, q)
+			}
+			mu.Lock()
+			if t.add(e); refusal != "" {
+				t.Left = append(t.Left, refusal)
+			}
+			mu.Unlock()
+		}
+		return failed
+	}
+	if to.id == "" {
+		err := s.queue.EachTarget(ctx, to.selection, bouncePage)
+		err = t.warnIfUnlocated(err)
+		return s.explained(ctx, t), err
+	}
+	target, err := s.queue.TargetOf(ctx, to.id, to.selection)
+	if err != nil {
+		return nil, err
+	}
+	if q.MatchingQuery == "" && !q.DryRun {
+		return singleChangeResult(s.bounce(ctx, to.id, targetRecipients(target), by, q.Reason))
+	}
+	err = bouncePage(to.id.Shard(), []query.Target{target})
+	return s.explained(ctx, t), err
+}
+
+// targetRecipients returns the recipients of a target, or nil if it has all that are queued.
+func targetRecipients(t query.Target) []uint32 {
+	if t.IsWhole() {
+		return nil
+	}
+	return t.Recipients
+}
+
+// bounceSelected bounces one of several messages. refusal is set if the queue refuses this message, and err if it
+// is pointless to go on with its shard.
+func (s *Server) bounceSelected(ctx context.Context, t query.Target, by string, q *api.BounceRequest) (e queue.Effect, refusal string, err error) {
+	e = queue.Effect{ID: t.Message.Accepted.ID, Message: t.Message}
+	if t.Partial {
+		e.Recipients = t.Recipients
+	}
+	switch {
+	case t.Inseparable:
+		e.Skipped = queue.SkippedInseparable
+	case len(t.Recipients) == 0:
+		e.Skipped = queue.SkippedUnmatched
+	case t.Message.Accepted.Envelope.From.IsNull():
+		e.Skipped = "no sender to bounce to; use quorumta queue remove instead"
+	case !t.IsWhole() && !s.queue.AllowsRecipientActions():
+		e.Skipped = queue.SkippedUntilUpgrade
+	}
+	if e.Skipped != "" || q.DryRun {
+		return e, "", nil
+	}
+	switch err = s.bounce(ctx, e.ID, targetRecipients(t), by, q.Reason); {
+	case err == nil:
+		return e, "", nil
+	case errors.Is(err, queue.ErrRefused):
+		e.Skipped = strings.ReplaceAll(err.Error(), " "+string(e.ID), "") // so that equal reasons are counted together
+		return e, err.Error(), nil
+	case errors.Is(err, leader.ErrNotFound):
+		e.Skipped = queue.SkippedGone
+	default:
+		if e.Unknown = mayTakeEffect(err); !e.Unknown {
+			e.Skipped = queue.SkippedFailed
+		}
+		return e, "", fmt.Errorf("stopped at %s: %w", e.ID, err)
+	}
+	return e, "", nil
+}

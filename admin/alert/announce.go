@@ -1,0 +1,79 @@
+package alert
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/telemetry/mailflow"
+)
+
+// A side effect may outlast its outage by sideEffectLag. After maxSideEffectDelay, it is announced in any case.
+const (
+	sideEffectLag      = 5 * time.Minute
+	maxSideEffectDelay = 24 * time.Hour
+)
+
+// reach says how much mail a problem stops. The widest comes first.
+type reach int
+
+const (
+	allMail reach = iota
+	oneRoute
+	oneDomain
+	oneApplication
+	oneSender
+	noMail
+)
+
+// reachOf returns the reach of a problem. It uses the ID, which older versions report too.
+func reachOf(a api.Alert) reach {
+	switch {
+	case a.Name == shardWithoutLeader || a.Name == addressUnheld || IsQuorumLoss(a):
+		return allMail
+	case a.Impact == "":
+		return noMail
+	case a.Name != mailFails:
+		return oneRoute
+	}
+	_, scope, _ := strings.Cut(strings.TrimPrefix(a.ID, mailFails+"/"), "/")
+	switch kind, _, _ := strings.Cut(scope, "/"); mailflow.Kind(kind) {
+	case mailflow.All, mailflow.Outside:
+		return allMail
+	case mailflow.Router, mailflow.Node:
+		return oneRoute
+	case mailflow.Provider, mailflow.Domain:
+		return oneDomain
+	case mailflow.Application, mailflow.Client:
+		return oneApplication
+	}
+	return oneSender
+}
+
+// CompareReach orders problems by how much mail they stop, the widest first.
+func CompareReach(a, b api.Alert) int { return cmp.Compare(reachOf(a), reachOf(b)) }
+
+// IsQuorumLoss reports whether a is about a member whose absence leaves the cluster without a quorum.
+func IsQuorumLoss(a api.Alert) bool { return a.Name == nodeDown && a.Critical }
+
+// IsOutage reports whether a stops a shard or a whole route.
+func IsOutage(a api.Alert) bool { return a.Critical && reachOf(a) <= oneRoute }
+
+// IsDue reports whether it is time to announce an alert. outageAt is when an outage was last active.
+func IsDue(a api.Alert, outageAt, now time.Time) bool {
+	r := ruleNamed(a.Name)
+	age := now.Sub(a.Since.Time).Abs() // the reporting node's clock may be ahead
+	if r.SideEffect && now.Sub(outageAt) < sideEffectLag {
+		return age >= maxSideEffectDelay
+	}
+	return age >= r.NotifyAfter
+}
+
+// Cause returns a word that changes if the same mail begins to fail for another reason, or "" for other alerts.
+func Cause(a api.Alert) string {
+	if a.Impact == "" {
+		return ""
+	}
+	return cmp.Or(strings.ReplaceAll(mailflow.ReplyCodes(a.Reply), " ", "-"), "no-reply")
+}

@@ -1,0 +1,105 @@
+package alert
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/telemetry/mailflow"
+)
+
+const (
+	// loneFailureDelay is how long fewer than minLoginFailures must go without a success to raise an alert for a
+	// named application. A nightly job tries only once.
+	loneFailureDelay = 15 * time.Minute
+	// maxFailingRecords limits the applications and credentials that raise new alerts at once, newest first.
+	maxFailingRecords = 100
+)
+
+// problems returns the alerts for applications that are over a quota, cannot log in or have fallen silent.
+func (a *Activity) problems(r *round, expected map[string]time.Duration) (found []api.Alert) {
+	type keyed struct {
+		key string
+		record
+	}
+	var failing []keyed
+	a.mu.Lock()
+	for key, x := range a.records {
+		if len(x.Failures) > 0 && x.isFailing(r.now) {
+			failing = append(failing, keyed{key, *x})
+		}
+	}
+	for application, every := range expected {
+		key := applicationKey + application
+		a.mergeLocked(key, record{Expected: r.now.Round(0)})
+		if x := a.records[key]; x != nil {
+			found = append(found, r.silenceAlerts(application, x, every)...)
+		}
+	}
+	a.mu.Unlock()
+
+	slices.SortFunc(failing, func(x, y keyed) int { return cmp.Or(y.Since.Compare(x.Since), cmp.Compare(x.key, y.key)) })
+	for i, x := range failing {
+		var alerts []api.Alert
+		if application, ok := strings.CutPrefix(x.key, applicationKey); ok {
+			alerts = quotaAlerts(application, &x.record)
+		} else {
+			alerts = r.loginAlerts(x.key, &x.record)
+		}
+		found = append(found, filter(alerts, func(a api.Alert) bool { return i < maxFailingRecords || r.open.has(a.ID) })...)
+	}
+	return found
+}
+
+// quotaAlerts returns the alerts for an application that has exceeded a rate limit.
+func quotaAlerts(application string, x *record) []api.Alert {
+	a := newDerived(applicationOverQuota, applicationOverQuota+"/"+application, application, x.Failure.Reply, x.Since)
+	a.Summary += ": it has exceeded the rate limit " + x.Failure.Rate
+	if !x.Failure.LoggedIn {
+		return []api.Alert{a}
+	}
+	if !mailflow.IsNamed(application) {
+		a.Summary += ", and its password may have been stolen"
+	}
+	a.Action = "Run quorumta rate list to see its usage. If the volume is unusual, the password or key may have been stolen: change it, and review the queued mail. " +
+		"Otherwise run quorumta rate reset to let it send again, or raise the limit under rates."
+	login := newDerived(loginLimited, a.ID, x.Failure.Rate, x.Failure.Reply, x.Since)
+	login.Subject = application
+	return []api.Alert{a, login}
+}
+
+// loginAlerts returns the alert for a failing credential, unless somebody may just have mistyped a password.
+func (r *round) loginAlerts(key string, x *record) []api.Alert {
+	id := applicationCannotLogIn + "/" + key
+	delay := loneFailureDelay
+	if len(x.Failures) >= minLoginFailures && x.Worked.Before(x.Failures[0]) {
+		delay = quietPeriod
+	}
+	if !r.open.has(id) && !mailflow.IsNamed(x.Application) && delay == loneFailureDelay {
+		return nil
+	}
+	if !r.open.has(id) && (x.Worked.After(x.failed()) || r.now.Sub(x.Since) < delay) {
+		return nil
+	}
+	a := newDerived(applicationCannotLogIn, id, x.Application, x.Failure.Reply, x.Since)
+	a.Summary += " from " + x.Failure.Client
+	return []api.Alert{a}
+}
+
+// silenceAlerts returns the alert for an application if it has sent no mail within the period every.
+func (r *round) silenceAlerts(application string, x *record, every time.Duration) []api.Alert {
+	id := applicationSilent + "/" + application
+	last := cmp.Or(x.Worked, x.Expected)
+	if r.now.Sub(last) <= every {
+		return nil
+	}
+	// Its mail may have gone to a node that has not reported it yet.
+	if !r.open.has(id) && (!r.complete || r.heldFor(id) < 2*fetchInterval) {
+		return nil
+	}
+	a := newDerived(applicationSilent, id, application, "", last.Add(every))
+	a.Summary += ": no mail since " + last.UTC().Format(time.RFC3339)
+	return []api.Alert{a}
+}

@@ -1,0 +1,120 @@
+package alert
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/telemetry/mailflow"
+)
+
+// The backlog is a scan of the queue. It is read every backlogInterval while it is needed, and every
+// slowBacklogInterval if the scan times out. While the number of deferred messages stays the same, the interval is at
+// least pausePerDeferred for each of them, up to slowBacklogInterval.
+const (
+	backlogInterval     = 15 * time.Second
+	slowBacklogInterval = 5 * time.Minute
+	pausePerDeferred    = 20 * time.Millisecond
+)
+
+// fetchBacklog updates the backlog if mail is deferred, or an alert depends on it.
+func (w *Watcher) fetchBacklog(ctx context.Context) {
+	e := &w.evidence
+	needed := e.queued.Deferred > 0 || slices.ContainsFunc(w.list, func(a api.Alert) bool {
+		return a.Name == mailFails || (a.Unconfirmed && isSiteAlert(a))
+	})
+	if !needed || w.o.Backlog == nil {
+		e.backlog = nil
+		return
+	}
+	steady := e.backlog != nil && e.queued.Deferred == e.backlogDeferred
+	pause := min(time.Duration(e.queued.Deferred)*pausePerDeferred, slowBacklogInterval)
+	if time.Now().Before(e.nextBacklog) || (steady && time.Since(e.backlogAt) < pause) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	backlog, err := w.o.Backlog(ctx)
+	e.backlog = nil
+	e.nextBacklog = time.Now().Add(backlogInterval)
+	switch {
+	case err == nil && len(backlog.Missing) == 0:
+		e.backlog = backlog
+		e.backlogAt = time.Now()
+		e.backlogDeferred = e.queued.Deferred
+	case errors.Is(ctx.Err(), context.DeadlineExceeded) && w.retainer.isSettled(time.Now()):
+		e.nextBacklog = time.Now().Add(slowBacklogInterval)
+	}
+}
+
+// backlogProblems returns the notices for mail that is deferred before it reaches any destination.
+func (r *round) backlogProblems() (found []api.Alert) {
+	if r.backlog == nil {
+		return nil
+	}
+	for _, d := range r.backlog.Domains {
+		step := "routing"
+		reply := "" // the error of a router's expression can quote the message
+		switch {
+		case d.Deferred == 0:
+			continue
+		case d.Error == "internal" && mailflow.ReplyCodes(d.Reply) != "":
+			step = "message preparation"
+			reply = d.Reply
+		case d.Error != "routing":
+			continue
+		}
+		id := mailBlocked + "/" + step
+		if slices.ContainsFunc(found, func(a api.Alert) bool { return a.ID == id }) {
+			continue
+		}
+		held := r.heldFor(id)
+		a := newDerived(mailBlocked, id, step, reply, r.now.Add(-held))
+		if d.Error == "routing" { // any third party's DNS can cause that
+			a.Name = "QuorumtaRoutingTrouble"
+			a.Summary = "Mail to " + d.Domain + " is deferred because it cannot be routed"
+			a.Action = api.AdviceFor(d.Error, d.Reply)
+			r.nameFailingRouter(&a)
+		}
+		found = append(found, a)
+	}
+	return found
+}
+
+// nameFailingRouter gives the notice about routing an impact if the relay is at fault, and the router's latest mail
+// is still deferred. A smarthost that does not exist has no site that could fail, and a quiet relay has too little
+// mail for an incident.
+func (r *round) nameFailingRouter(a *api.Alert) {
+	for _, x := range r.flow.Unrepaired(mailflow.Context{Now: r.now, IsQueued: r.mayHaveMailTo}) {
+		isWaiting := func(d api.DomainBacklog) bool {
+			return d.Deferred > 0 && d.Error == "routing" && strings.EqualFold(d.Domain, x.Domain)
+		}
+		if x.Failure.Local && x.Failure.Error == "routing" && slices.ContainsFunc(r.backlog.Domains, isWaiting) {
+			a.Impact = "Mail to " + x.Domain + " is deferred: router " + x.Router + " cannot route it"
+			a.Summary = a.Impact
+			return
+		}
+	}
+}
+
+// mayHaveMailTo reports whether mail to a domain may still be queued.
+func (r *round) mayHaveMailTo(domain string) bool {
+	if r.backlog == nil {
+		return r.queued.Due+r.queued.Deferred > 0 || !r.settled
+	}
+	return r.backlog.Count > len(r.backlog.Domains) || slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
+		return strings.EqualFold(d.Domain, domain)
+	})
+}
+
+// mayHaveMailFor reports whether mail may still be deferred because of a destination's problem.
+func (r *round) mayHaveMailFor(a api.Alert) bool {
+	return r.backlog == nil || slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
+		sameHost := strings.Contains(strings.ToLower(a.Subject), strings.ToLower(d.Host))
+		atSite := d.Error != "routing" && d.Error != "internal"
+		return d.Deferred > 0 && atSite && sameHost && mailflow.ReplyCodes(d.Reply) == mailflow.ReplyCodes(a.Reply)
+	})
+}

@@ -1,0 +1,120 @@
+package alert
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/internal/fileutil"
+	"quorumta/internal/timeutil"
+	"quorumta/telemetry/mailflow"
+)
+
+// File is the name of Options.File in a node's data directory.
+const File = "problems.json"
+
+// saveInterval is how often the file is written if only the activity or the flow has changed.
+const saveInterval = 15 * time.Second
+
+// saved is the content of Options.File.
+type saved struct {
+	Alerts    []api.Alert        `json:"alerts"`
+	Activity  map[string]record  `json:"activity"`
+	Flow      []mailflow.Update  `json:"flow,omitempty"`
+	Addresses installedAddresses `json:"floating_addresses,omitempty"`
+}
+
+// restore loads the file, if there is one.
+func (w *Watcher) restore() {
+	text, err := os.ReadFile(w.o.File)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	var s saved
+	if err == nil {
+		err = json.Unmarshal(text, &s)
+	}
+	if err != nil {
+		w.o.Log.Warn("failed to read the saved alerts; they return once they are observed again", "file", w.o.File, "error", err)
+		return
+	}
+	for i := range s.Alerts {
+		s.Alerts[i].Unconfirmed = true
+	}
+	w.o.Activity.merge(s.Activity)
+	w.o.Flow.Merge(s.Flow)
+	w.installed = s.Addresses
+	if w.o.Floating != nil {
+		w.o.Floating.SetKnown(w.installed.list())
+	}
+	w.list = filter(s.Alerts, w.isOwn)
+	w.report.Observed = w.list
+	w.restored = filter(s.Alerts, func(a api.Alert) bool { return !w.isOwn(a) })
+}
+
+// keepSaved writes the file after changes, and for the last time when ctx is done.
+func (w *Watcher) keepSaved(ctx context.Context) {
+	tick := timeutil.NewAlignedTicker(time.Second)
+	defer tick.Stop()
+	var open openSince
+	var version cursors
+	var revisions int
+	var addresses installedAddresses
+	var written time.Time
+	for done := w.o.File == ""; !done; {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			done = true
+		}
+		if !w.Ready() {
+			continue
+		}
+		s := saved{Alerts: w.All()}
+		w.mu.Lock()
+		s.Addresses = w.installed
+		w.mu.Unlock()
+		due := done || time.Since(written) >= saveInterval
+		current := cursors{w.o.Activity.cursor(), w.o.Flow.Cursor()}
+		sameAlerts := maps.EqualFunc(open, startsOf(s.Alerts), time.Time.Equal) && revisions == sumRevisions(s.Alerts)
+		if sameAlerts && maps.Equal(addresses, s.Addresses) && (!due || current == version) {
+			continue
+		}
+		s.Activity, _ = w.o.Activity.changes(0)
+		s.Flow, _ = w.o.Flow.Changes(0)
+		if err := s.write(w.o.File); err != nil { // a full or failing disk has its own alert
+			w.o.Log.Debug("failed to save the alerts", "error", err)
+			continue
+		}
+		open = startsOf(s.Alerts)
+		revisions = sumRevisions(s.Alerts)
+		addresses = s.Addresses
+		version = current
+		written = time.Now()
+	}
+}
+
+// sumRevisions returns a number that changes when one of the alerts is revised.
+func sumRevisions(alerts []api.Alert) (total int) {
+	for _, a := range alerts {
+		total += a.Revision
+	}
+	return total
+}
+
+// write replaces the file, or removes it if there is nothing to save.
+func (s *saved) write(path string) error {
+	if len(s.Alerts)+len(s.Activity)+len(s.Flow)+len(s.Addresses) == 0 {
+		return os.RemoveAll(path)
+	}
+	text, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return fileutil.ReplaceAtomically(path, text)
+}

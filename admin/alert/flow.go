@@ -1,0 +1,134 @@
+package alert
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/telemetry/mailflow"
+)
+
+// turnDelay is how long a node leaves a new incident to each node whose name sorts earlier. Their records differ
+// slightly, so they might otherwise report it under different scopes.
+const turnDelay = 2 * fetchInterval
+
+// flowID returns the ID of a scope's problem.
+func flowID(s mailflow.Scope) string { return mailFails + "/" + s.String() }
+
+// flowProblems returns an entry for each scope whose mail mostly fails, and the entries of sites that remain. Where
+// both describe one incident, only the better description is kept. before is the last list.
+func (r *round) flowProblems(node string, sites, before []api.Alert) (found, remaining []api.Alert) {
+	c := mailflow.Context{Now: r.now, Sites: map[string]bool{}, IsQueued: r.mayHaveMailTo}
+	c.IsOpen = func(s mailflow.Scope) bool { return r.open.has(flowID(s)) }
+	for _, a := range filter(before, isAlert) {
+		for _, name := range failingSiteNames(a) {
+			c.Sites[name] = true
+		}
+	}
+	// replaced records whether the flow describes the problem of a next hop better, by its ID.
+	replaced := map[string]bool{}
+	for _, in := range r.flow.Incidents(c) {
+		if !c.IsOpen(in.Scope) && r.isPlanned(&in) {
+			continue
+		}
+		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Site) })
+		if i >= 0 && !in.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
+			hop := sites[i]
+			mayBeNarrower := in.Isolated || (in.Undecided && !isSessionError(in.Failure.Error) && hop.Reply != api.NotResponding)
+			if !c.IsOpen(in.Scope) && !mayBeNarrower {
+				replaced[hop.ID] = false
+				continue
+			}
+			_, decided := replaced[hop.ID]
+			if !decided && mailflow.ReplyCodes(hop.Reply) == mailflow.ReplyCodes(in.Failure.Reply) {
+				replaced[hop.ID] = true
+			}
+		}
+		a := flowAlert(&in)
+		a.Notice = !c.IsOpen(in.Scope) && !r.hasLasted(&in, node)
+		found = append(found, a)
+	}
+	return found, filter(sites, func(a api.Alert) bool { return !replaced[a.ID] || r.open.has(a.ID) })
+}
+
+// failingSiteNames returns the values of mailflow.Failure.Site that a problem covers, if it is that of a failing next hop.
+func failingSiteNames(a api.Alert) []string {
+	if a.Impact == "" || !a.IsAboutSite() {
+		return nil
+	}
+	hosts, _, _ := strings.Cut(a.Subject, " ")
+	return append(strings.FieldsFunc(hosts, func(c rune) bool { return c == ',' || c == '|' }), a.Subject)
+}
+
+// hasLasted reports whether a new incident has lasted long enough for a node to raise its alert.
+func (r *round) hasLasted(in *mailflow.Incident, node string) bool {
+	if in.Undecided {
+		return false
+	}
+	var turn time.Duration
+	for peer := range r.reports {
+		if peer < node {
+			turn += turnDelay
+		}
+	}
+	// Either the scope or the commonest reply can change as results arrive.
+	cause := mailFails + "/" + in.Failure.Error + mailflow.ReplyCodes(in.Failure.Reply)
+	held := max(r.heldFor(flowID(in.Scope)), r.heldFor(cause))
+	return held >= quietPeriod+turn && max(held, r.now.Sub(in.Since)) >= outageDelay+turn
+}
+
+// flowAlert returns the alert for an incident.
+func flowAlert(in *mailflow.Incident) api.Alert {
+	a := newDerived(mailFails, flowID(in.Scope), describeScope(in.Scope), in.Failure.Reply, in.Since)
+	a.Critical = in.Critical
+	a.Count = uint64(in.Failed)
+	state := "is not being delivered"
+	switch {
+	case in.Inbound:
+		state = "is being refused"
+		a.Action = "Run quorumta search is:refused to see the attempts. Repair the service or correct the rule that refuses them; the clients must then send again."
+	case in.Failure.Queued:
+		a.Action = cmp.Or(api.AdviceFor(in.Failure.Error, in.Failure.Reply), "Fix the cause that the reply names. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.")
+	default:
+		a.Action = "This mail bounces. Fix the cause that the reply names, then run quorumta queue resend --failed --app NAME to send it again. " +
+			"Meanwhile, quorumta site suspend --application NAME keeps an application's mail queued."
+	}
+	if in.Application != "" {
+		a.Action = fillApplication(a.Action, in.Application)
+	}
+	a.Impact = strings.ToUpper(a.Subject[:1]) + a.Subject[1:] + " " + state
+	details := []string{fmt.Sprintf("%d of the last %d", in.Failed, in.Total)}
+	if in.Inbound && in.Kind == mailflow.Sender {
+		details = append(details, "client "+in.Example.Client)
+	}
+	if in.Failure.Source != "" {
+		details = append(details, quoteReply(in.Failure.Source))
+	}
+	a.Summary = fmt.Sprintf("%s (%s): %s", a.Impact, strings.Join(details, "; "), a.Reply)
+	return a
+}
+
+// describeScope returns a noun phrase for the mail in a scope.
+func describeScope(s mailflow.Scope) string {
+	switch s.Kind {
+	case mailflow.All:
+		if s.Inbound {
+			return "new mail"
+		}
+		return "mail"
+	case mailflow.Outside:
+		return "mail to outside domains"
+	case mailflow.Router:
+		return "mail through router " + s.Name
+	case mailflow.Application:
+		return "mail of application " + s.Name
+	case mailflow.Node:
+		return "mail sent by node " + s.Name
+	case mailflow.Client, mailflow.Sender:
+		return "mail from " + s.Name
+	}
+	return "mail to " + s.Name
+}

@@ -1,0 +1,167 @@
+package alert
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/telemetry/mailflow"
+)
+
+// Request asks a node for its Report.
+type Request struct {
+	// Sites lists the keys of the destinations at which some node has failed.
+	Sites []string `json:"sites,omitempty"`
+	// Cursor and FlowCursor are those of the node's previous report. Older versions want no flow, and omit the latter.
+	Cursor     int64  `json:"cursor,omitempty"`
+	FlowCursor *int64 `json:"flow_cursor,omitempty"`
+}
+
+// Report is what one node contributes to the list of problems.
+type Report struct {
+	// Observed holds the node's own problems, and those of the cluster that it currently observes.
+	Observed []api.Alert `json:"observed,omitempty"`
+	// Open holds all alerts of the cluster, for a node that has just started. It is valid if Ready is set.
+	Open  []api.Alert `json:"open,omitempty"`
+	Ready bool        `json:"ready,omitempty"`
+	// Sites holds the requested destinations, the configured ones, and those at which the node has failed.
+	Sites  []api.Site `json:"sites,omitempty"`
+	Queued Queued     `json:"queued"`
+	// Activity holds the records that have changed since the request's cursor.
+	Activity map[string]record `json:"activity,omitempty"`
+	Cursor   int64             `json:"cursor,omitempty"`
+	// Flow holds the results of mail since the request's FlowCursor.
+	Flow       []mailflow.Update `json:"flow,omitempty"`
+	FlowCursor int64             `json:"flow_cursor,omitempty"`
+	// FloatingAddresses is nil if the node's version does not report them.
+	FloatingAddresses []api.NodeAddress `json:"floating_addresses,omitzero"`
+
+	// older is set if the node's version reports only alerts.
+	older bool
+}
+
+// Queued counts the messages that are waiting for delivery or for an operator.
+type Queued struct {
+	Due         uint64 `json:"due,omitempty"`
+	Deferred    uint64 `json:"deferred,omitempty"`
+	DeadLetters uint64 `json:"dead_letters,omitempty"`
+}
+
+// OlderReport returns the report of a node whose version has only alerts without IDs, and destinations.
+func OlderReport(alerts []api.Alert, sites []api.Site, q Request) Report {
+	report := Report{Sites: selectSites(sites, q.Sites), older: true}
+	for _, a := range alerts {
+		if a.Name == nodeDown || a.Name == shardWithoutLeader || isSiteAlert(a) {
+			continue // this node finds these itself
+		}
+		a.ID = a.Name + "/" + a.Node + "/" + a.Summary
+		report.Observed = append(report.Observed, a)
+	}
+	return report
+}
+
+// Report answers another node's request.
+func (w *Watcher) Report(q Request) Report {
+	w.mu.Lock()
+	report := w.report
+	w.mu.Unlock()
+	report.Sites = selectSites(w.o.Sites(q.Sites, maxReportedSites), q.Sites)
+	report.Activity, report.Cursor = w.o.Activity.changes(q.Cursor)
+	if q.FlowCursor != nil {
+		report.Flow, report.FlowCursor = w.o.Flow.Changes(*q.FlowCursor)
+	}
+	if w.o.Floating != nil {
+		report.FloatingAddresses = w.o.Floating.Status()
+	}
+	return report
+}
+
+// cursors holds the positions that a peer has last reported.
+type cursors struct{ activity, flow int64 }
+
+// evidence is the result of a fetch.
+type evidence struct {
+	// reports holds those of the peers that have responded.
+	reports map[string]Report
+	// complete means that every live peer has sent its activity.
+	complete bool
+	// sites combines the destinations of all nodes, and localSites holds this node's.
+	sites, localSites []api.Site
+	// troubled lists the keys for the next Request.
+	troubled []string
+	queued   Queued
+	// backlog is nil if it is unknown. It is not read again before nextBacklog.
+	backlog     *api.Backlog
+	nextBacklog time.Time
+	// backlogAt is when it was read, and backlogDeferred the number of deferred messages at that time.
+	backlogAt       time.Time
+	backlogDeferred uint64
+	// members holds every member's report about the floating addresses, and addresses their summary. probes has an
+	// entry for each address that this node is probing.
+	members   []api.Node
+	addresses []api.FloatingAddress
+	probes    map[string]probe
+}
+
+// fetch collects the reports of the live peers, and updates w.evidence.
+func (w *Watcher) fetch(ctx context.Context) {
+	e := &w.evidence
+	asked := e.troubled
+	e.reports, e.complete = w.fetchReports(ctx, asked)
+	e.localSites = selectSites(w.o.Sites(asked, maxReportedSites), asked)
+	e.queued = w.queued
+	byNode := map[string]*api.Sites{w.o.Node: {Sites: e.localSites}}
+	for node, report := range e.reports {
+		byNode[node] = &api.Sites{Sites: report.Sites}
+		e.queued.Due += report.Queued.Due
+		e.queued.Deferred += report.Queued.Deferred
+		e.queued.DeadLetters += report.Queued.DeadLetters
+		w.o.Activity.merge(report.Activity)
+		w.o.Flow.Merge(report.Flow)
+		w.cursors[node] = cursors{report.Cursor, report.FlowCursor}
+	}
+	peers := w.o.Cluster().Peers
+	maps.DeleteFunc(w.cursors, func(node string, _ cursors) bool {
+		_, member := peers[node]
+		return !member
+	})
+	w.deadLetterCount.Store(e.queued.DeadLetters)
+	w.o.Activity.prune(w.o.Expected())
+	e.troubled = troubledKeys(byNode, w.list)
+	// A node that was not asked about a third party may have delivered there.
+	e.sites = slices.DeleteFunc(api.MergeSites(byNode), func(x api.Site) bool {
+		return len(e.reports) > 0 && !isConfigured(&x) && !slices.Contains(asked, x.Key)
+	})
+	w.fetchAddresses(ctx)
+	w.fetchBacklog(ctx)
+}
+
+// fetchReports returns the reports of the live peers that respond, and whether all have sent a full one.
+func (w *Watcher) fetchReports(ctx context.Context, sites []string) (reports map[string]Report, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	reports = map[string]Report{}
+	complete = true
+	var mu sync.Mutex // guards the results
+	var calls sync.WaitGroup
+	for node, alive := range w.o.Cluster().Peers {
+		if !alive {
+			continue
+		}
+		calls.Go(func() {
+			last := w.cursors[node]
+			report, err := w.o.Fetch(ctx, node, Request{Sites: sites, Cursor: last.activity, FlowCursor: &last.flow})
+			mu.Lock()
+			defer mu.Unlock()
+			complete = complete && err == nil && !report.older
+			if err == nil {
+				reports[node] = report
+			}
+		})
+	}
+	calls.Wait()
+	return reports, complete
+}

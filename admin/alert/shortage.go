@@ -1,0 +1,37 @@
+package alert
+
+import (
+	"slices"
+
+	"quorumta/admin/api"
+)
+
+// Shortage says for lack of which resources a node is refusing all new clients.
+type Shortage struct {
+	Memory, Files bool
+	// Withdrawn is set if the node reports that it is not ready, so that its clients go to another.
+	Withdrawn bool
+}
+
+// withShortage returns a node's problems, in which those about an exhausted resource say that it refuses clients.
+func (r *round) withShortage(problems []api.Alert, node string, s Shortage) []api.Alert {
+	add := func(name, resource string) {
+		id := name + "/" + node
+		held := r.heldFor(id)
+		a := newDerived(name, id, node, "", r.now.Add(-held))
+		a.Node = node
+		a.Impact = "Node " + node + " is refusing new clients: it is short of " + resource
+		a.Summary = a.Impact
+		a.Notice = held < quietPeriod && !r.open.has(id)
+		a.Critical = !s.Withdrawn && r.heldFor("alone/"+id) >= quietPeriod
+		problems = slices.DeleteFunc(problems, func(b api.Alert) bool { return b.ID == id })
+		problems = append(problems, a)
+	}
+	if s.Memory {
+		add(memoryShort, "memory")
+	}
+	if s.Files {
+		add(filesShort, "file descriptors")
+	}
+	return problems
+}

@@ -1,0 +1,274 @@
+package alert
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/internal/netutil"
+	"quorumta/telemetry/mailflow"
+)
+
+const (
+	// A configured next hop raises an alert once it has refused us for refusalDelay, or has otherwise accepted
+	// nothing for outageDelay. The failure of any destination is exported after longOutage.
+	refusalDelay = 20 * time.Second
+	outageDelay  = time.Minute
+	longOutage   = time.Hour
+	// maxReportedSites limits both the configured and the other destinations that a node reports unasked.
+	maxReportedSites = 100
+	// maxThirdPartyAlerts limits the exported notices about other destinations, since there can be one per domain.
+	maxThirdPartyAlerts = 10
+)
+
+// isSiteAlert reports whether a is about a destination.
+func isSiteAlert(a api.Alert) bool {
+	return slices.Contains([]string{nextHopRefuses, nextHopDefers, nextHostAway, siteFails}, a.Name)
+}
+
+// isConfigured reports whether x is a configured next hop or a local transport, as opposed to a third party.
+func isConfigured(x *api.Site) bool {
+	return len(x.Hosts) == 0 || (x.Recent != nil && x.Recent.Configured)
+}
+
+// isTroubled reports whether a node's last attempt at x has failed, and that still matters.
+func isTroubled(x *api.Site) bool {
+	return x.Hang != nil || ((x.Failing != nil || x.LastFailure() != nil) && (x.Recent == nil || !x.Recent.Stale))
+}
+
+// isTransactionError reports whether errors of a kind are a reply to a sender, recipient or message.
+func isTransactionError(kind string) bool {
+	return slices.Contains([]string{"sender", "recipient", "content", "quota"}, kind)
+}
+
+// isSessionError reports whether errors of a kind occur before the host has seen a sender.
+func isSessionError(kind string) bool {
+	return slices.Contains([]string{"connect", "refused", "timeout_connect", "greeting", "tls", "tls_required", "auth_failed"}, kind)
+}
+
+// selectSites returns the destinations for a report, worst first. It reorders all.
+func selectSites(all []api.Site, asked []string) (selected []api.Site) {
+	weight := func(x *api.Site) int {
+		switch {
+		case x.IsProblem():
+			return 2 + x.Waiting
+		case isTroubled(x):
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(all, func(a, b api.Site) int { return cmp.Compare(weight(&b), weight(&a)) })
+	count := map[bool]int{}
+	for _, x := range all {
+		configured := isConfigured(&x)
+		unasked := (configured || isTroubled(&x)) && count[configured] < maxReportedSites
+		if unasked || slices.Contains(asked, x.Key) {
+			count[configured]++
+			selected = append(selected, x)
+		}
+	}
+	return selected
+}
+
+// troubledKeys returns the keys of each node's worst destinations, and of those that have an alert in the list.
+func troubledKeys(byNode map[string]*api.Sites, list []api.Alert) (keys []string) {
+	for _, s := range byNode {
+		for _, x := range s.Sites[:min(len(s.Sites), maxReportedSites)] {
+			if isTroubled(&x) {
+				keys = append(keys, x.Key)
+			}
+		}
+	}
+	for _, a := range list {
+		if isAlert(a) && isSiteAlert(a) {
+			keys = append(keys, a.Subject)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// siteProblems returns the entries for the destinations that accept no mail.
+func (r *round) siteProblems() (found []api.Alert) {
+	thirdParties := 0
+	for _, x := range r.sites {
+		suspended := x.MailSuspended
+		x.MailSuspended = false // a suspension repairs nothing
+		if x.State() == api.SiteLimiting && isConfigured(&x) && !suspended {
+			found = append(found, r.newOutage(&x).limitNotice())
+		}
+		if !x.IsProblem() || (r.isSuspended(x.Key) && !r.open.has(api.SiteProblemID(x.Key))) {
+			continue
+		}
+		o := r.newOutage(&x)
+		names := r.alertNames(o)
+		if len(names) > 0 && !isConfigured(&x) {
+			thirdParties++
+			if thirdParties > maxThirdPartyAlerts {
+				names = nil
+			}
+		}
+		for _, name := range names {
+			a := o.alert(name, r.queued)
+			a.Critical = a.Critical && (o.last.Error != "content" || !r.flow.IsPersonal(failingSiteNames(a), o.since))
+			found = append(found, a)
+		}
+		if len(names) == 0 && !suspended {
+			found = append(found, o.notice())
+		}
+	}
+	return found
+}
+
+// outage describes a destination that has a problem.
+type outage struct {
+	site  *api.Site
+	id    string
+	since time.Time
+	// last is the failure that explains the problem.
+	last api.SiteReply
+}
+
+// newOutage describes x, which has a problem.
+func (r *round) newOutage(x *api.Site) *outage {
+	o := &outage{site: x, id: api.SiteProblemID(x.Key), since: r.now}
+	recent := cmp.Or(x.Recent, &api.SiteOutcomes{})
+	if start := cmp.Or(x.Failing, recent.Since); start != nil && !start.IsZero() {
+		o.since = start.Time
+	}
+	o.since = r.open.start(o.id, o.since)
+	if x.Hang != nil {
+		o.last = api.SiteReply{Error: x.Hang.Error, Reply: api.NotResponding}
+		return o
+	}
+	if state := x.State(); state != api.SiteFailing && state != api.SiteLimiting {
+		o.last = *x.LastFailure()
+		return o
+	}
+	_, reply, _ := strings.Cut(x.Reason, ": ")
+	isLater := func(s api.SiteReply) bool {
+		return isTransactionError(recent.Error) && !s.Ordinary && s.At.After(o.since)
+	}
+	i := slices.IndexFunc(recent.Replies, func(s api.SiteReply) bool {
+		return s.Reply == reply || (isLater(s) && mailflow.ReplyCodes(s.Reply) == mailflow.ReplyCodes(reply))
+	})
+	if i < 0 {
+		i = slices.IndexFunc(recent.Replies, isLater)
+	}
+	o.last = api.SiteReply{Error: recent.Error, Reply: reply}
+	if i >= 0 {
+		o.last = recent.Replies[i]
+	}
+	return o
+}
+
+// alertNames returns the rules that an outage matches, the most specific one first. Delivery decides whether the
+// destination as a whole is failing.
+func (r *round) alertNames(o *outage) (names []string) {
+	x := o.site
+	if x.State() != api.SiteFailing {
+		return nil
+	}
+	if x.Hang != nil && !isOutage(x) && !r.open.has(o.id) {
+		return nil
+	}
+	age := r.now.Sub(o.since)
+	doubtful := o.isContradicted() && !r.open.has(o.id) && r.heldFor(o.id) < outageDelay
+	if isConfigured(x) && !doubtful {
+		limited := x.Recent != nil && x.Recent.Limited
+		defers := (limited || isTransactionError(o.last.Error)) && strings.HasPrefix(o.last.Reply, "4")
+		if defers && age >= outageDelay {
+			names = append(names, nextHopDefers)
+		}
+		if !defers && x.Recent != nil && x.Recent.Refusing && age >= refusalDelay {
+			names = append(names, nextHopRefuses)
+		}
+		if age >= outageDelay {
+			names = append(names, nextHostAway)
+		}
+	}
+	if age >= longOutage {
+		names = append(names, siteFails)
+	}
+	return names
+}
+
+// isOutage reports whether the hanging sessions of x cannot be blamed on a few messages.
+func isOutage(x *api.Site) bool { return x.Hang.Sessions+x.Waiting >= api.MinConsecutiveFailures }
+
+// isContradicted reports whether some node has delivered to the destination since another one began to fail.
+// That node may not have tried again since the repair.
+func (o *outage) isContradicted() bool {
+	recent := o.site.Recent
+	return recent != nil && recent.Delivered != nil && recent.Delivered.After(o.since)
+}
+
+// displayName returns the destination's hosts, without the settings that complete its key.
+func (o *outage) displayName() string {
+	return netutil.NextHopLabel(o.site.Key)
+}
+
+// reply returns as much of the last reply as cannot quote a message.
+func (o *outage) reply() string {
+	switch {
+	case o.last.Summary != "":
+		return o.last.Summary
+	case o.last.Error == "content", o.last.Error == "":
+		return mailflow.ReplyCodes(o.last.Reply)
+	}
+	return o.last.Reply
+}
+
+// alert returns the named alert for the outage.
+func (o *outage) alert(name string, queued Queued) api.Alert {
+	a := newDerived(name, o.id, o.displayName(), o.reply(), o.since)
+	a.Subject = o.site.Key
+	if name == nextHostAway && mailflow.ReplyCodes(a.Reply) != "" { // the host is running
+		a.Action = ruleNamed(nextHopDefers).Action
+	}
+	if isConfigured(o.site) && o.site.State() == api.SiteFailing {
+		a.Impact = api.VerdictNotDeliveredTo + o.displayName()
+	}
+	a.Action = cmp.Or(api.AdviceFor(o.last.Error, o.last.Reply), a.Action)
+	if o.site.State() == api.SiteRejecting {
+		a.Action = "These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it."
+	}
+	if name == nextHostAway {
+		a.Count = queued.Due + queued.Deferred
+	}
+	if a.Count > 1 {
+		a.Action = describeQueueSize(a.Count) + a.Action
+	}
+	return a
+}
+
+// describeQueueSize returns the sentence with which a notification gives an upper bound for the waiting mail.
+func describeQueueSize(messages uint64) string {
+	return fmt.Sprintf("%d messages are waiting, for this host or others. ", messages)
+}
+
+// withoutQueueSize returns a copy of a list without those upper bounds, because a status has the exact amounts.
+func withoutQueueSize(list []api.Alert) []api.Alert {
+	list = slices.Clone(list)
+	for i := range list {
+		if a := &list[i]; a.IsAboutSite() {
+			a.Action = strings.TrimPrefix(a.Action, describeQueueSize(a.Count))
+			a.Count = 0
+		}
+	}
+	return list
+}
+
+// notice returns the entry for an outage that raises no alert.
+func (o *outage) notice() api.Alert {
+	a := o.alert(siteFails, Queued{})
+	a.Name = "QuorumtaSiteTrouble"
+	a.Summary = "Destination " + o.displayName() + " is " + string(o.site.State())
+	if o.site.Hang != nil {
+		a.Summary = "Destination " + o.displayName() + " is not responding"
+	}
+	return a
+}

@@ -1,0 +1,220 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"connectrpc.com/connect"
+)
+
+// Configuration is a member's report on the shared part of its configuration.
+type Configuration struct {
+	// Digest is equal on nodes that run the same configuration. Number identifies the matching pushed
+	// configuration, or is 0 if no retained one matches.
+	Digest string `json:"digest"`
+	Number uint64 `json:"number,omitempty"`
+	// ReloadPending means that the node's file has changed but has not been reloaded.
+	ReloadPending bool `json:"unread,omitempty"`
+	// Restart lists the changed keys that take effect only after a restart.
+	Restart []string `json:"restart,omitempty"`
+	// Error is why the node is not running the latest pushed configuration.
+	Error string `json:"error,omitempty"`
+	// ManagedBy is the node's cluster.managed_by: push, files, or "" if it is not set.
+	ManagedBy string `json:"managed_by,omitempty"`
+	// NoPushes means that the node is a witness that gets no pushes, because encryption is on.
+	NoPushes bool `json:"no_pushes,omitempty"`
+	// TLSKeys lists the keys of the node-specific section tls on which other settings depend, and says whether the node
+	// sets each. Older versions omit it.
+	TLSKeys map[string]bool `json:"tls_keys,omitempty"`
+	// FailingHops holds the error of each next hop whose check fails. CheckingHops means that the check with the
+	// running configuration has not finished.
+	FailingHops  map[string]string `json:"failing_hops,omitempty"`
+	CheckingHops bool              `json:"checking_hops,omitempty"`
+	// Defects lists the first of the running configuration's defects, and DefectCount counts them all.
+	Defects     []Defect `json:"defects,omitempty"`
+	DefectCount int      `json:"defect_count,omitempty"`
+	Edits
+}
+
+// StoredConfiguration describes a configuration stored in the cluster.
+type StoredConfiguration struct {
+	Number uint64 `json:"number"`
+	Digest string `json:"digest"`
+	By     string `json:"by"`
+	At     Time   `json:"at"`
+	// Changes names the settings and files that differ from the previous configuration, if that is known.
+	Changes string `json:"changes,omitempty"`
+	// ConfirmedBy names who confirmed it, if it is the subject of the latest trial.
+	ConfirmedBy string `json:"confirmed_by,omitempty"`
+}
+
+// DiffName returns the label of p in a diff. The zero value stands for the configuration that a node runs.
+func (p StoredConfiguration) DiffName() string {
+	if p.Number == 0 {
+		return "current configuration"
+	}
+	return fmt.Sprint("configuration ", p.Number)
+}
+
+// PushRequest makes all members run a configuration: either Text, or the earlier one with that Number.
+type PushRequest struct {
+	Text   string `json:"text,omitempty"`
+	Number uint64 `json:"number,omitempty"`
+	// Check only validates the configuration.
+	Check bool `json:"check,omitempty"`
+	// Force pushes it even if a safety check objects, or if Number was never confirmed.
+	Force bool   `json:"force,omitempty"`
+	By    string `json:"by,omitempty"`
+	// ConfirmSeconds, if not 0, rolls the push back unless it is confirmed within that time. It is rolled back
+	// immediately if more mail is rejected or deferred than the last hour's traffic predicts.
+	ConfirmSeconds int64 `json:"confirm_seconds,omitempty"`
+	// After, if set, rejects the push unless the newest configuration has this number, which is 0 if there is none.
+	After *uint64 `json:"after,omitempty"`
+	// Bases lists the digests of the configurations that Text was edited from, separated by white space. If there
+	// are any, the push needs Force unless the newest configuration is among them.
+	Bases string `json:"bases,omitempty"`
+	// Own means that Text comes from the directory of the node that receives the request.
+	Own bool `json:"own,omitempty"`
+	// Interactive marks a single change, as opposed to a deployment. The credentials that it removes are revoked.
+	Interactive bool `json:"interactive,omitempty"`
+	// Partial marks a change of single files, which must neither end a trial nor replace edits of other files.
+	Partial bool `json:"partial,omitempty"`
+	// KeepUsers keeps the current content of the files with passwords and API keys.
+	KeepUsers bool `json:"keep_users,omitempty"`
+	// Discard pushes nothing, and sets the edits in the receiving node's directory aside.
+	Discard bool `json:"discard,omitempty"`
+}
+
+// UnconfirmedPush is a push that awaits confirmation or has been rolled back.
+type UnconfirmedPush struct {
+	Number uint64 `json:"number"`
+	// Until is the confirmation deadline. Exceeding the shares in Limits triggers an earlier rollback.
+	Until  Time          `json:"until"`
+	Limits FailureRatios `json:"most"`
+	// RollbackReason is the reason for the rollback, or "" while the push is pending.
+	RollbackReason string `json:"taken_back,omitempty"`
+	// Unchanged is set in the response to a ConfirmRequest that had nothing to confirm.
+	Unchanged bool `json:"unchanged,omitempty"`
+}
+
+// ConfirmRequest confirms the pending push or, with Rollback, rolls it back.
+type ConfirmRequest struct {
+	// Ensure makes a confirmation succeed if the latest configuration needs none.
+	Ensure bool `json:"ensure,omitempty"`
+	// Number, if not 0, identifies the intended push.
+	Number   uint64 `json:"number,omitempty"`
+	Rollback bool   `json:"back,omitempty"`
+	By       string `json:"by,omitempty"`
+}
+
+// Confirm confirms or rolls back the pending push.
+func (c *Client) Confirm(ctx context.Context, q ConfirmRequest) (*UnconfirmedPush, error) {
+	return call(ctx, c, ProcConfigurationConfirm, &q)
+}
+
+// Redacted returns the request without the configuration text, which contains secrets, for logging.
+func (q PushRequest) Redacted() any {
+	q.Text = ""
+	q.Bases = ""
+	return q
+}
+
+// PushResponse is the result of a push on each member.
+type PushResponse struct {
+	// Pushed has the number 0 if nothing was pushed, as when a member found errors.
+	Pushed StoredConfiguration `json:"pushed,omitzero"`
+	// Nodes holds the result for each member.
+	Nodes []NodePushResult `json:"nodes"`
+	// Unconfirmed is set if the push must be confirmed.
+	Unconfirmed *UnconfirmedPush `json:"unconfirmed,omitempty"`
+	// Unchanged means that the configuration equals the latest one, which Pushed then describes.
+	Unchanged bool `json:"unchanged,omitempty"`
+	// ReplacedBy is set if a later push or rollback ended the wait for the members. Those without Active may
+	// have applied this configuration briefly.
+	ReplacedBy *StoredConfiguration `json:"replaced_by,omitempty"`
+	// Notes name the changes that the push leaves out or that need a restart, one sentence each.
+	Notes []string `json:"notes,omitempty"`
+	// Previous is the number of the configuration to which a rollback of this push returns, or 0 if there is none.
+	Previous uint64 `json:"previous,omitempty"`
+	// Edited lists the files that have changed on the receiving node since its last apply or reload, and Irreversible
+	// those of them that a rollback of this push cannot restore. Only "quorumta apply" gets them.
+	Edited       []string `json:"edited,omitempty"`
+	Irreversible []string `json:"irreversible,omitempty"`
+	// UselessLines describes the new lines of tables that have no effect. They do not keep a partial push from being applied.
+	UselessLines []string `json:"useless_lines,omitempty"`
+}
+
+// NodePushResult is the result of a push on one member.
+type NodePushResult struct {
+	Name string `json:"name"`
+	// Active means that the node runs the configuration. Down means that it did not respond, and will apply it
+	// when it returns.
+	Active bool `json:"runs,omitempty"`
+	Down   bool `json:"away,omitempty"`
+	// Output holds the lines of "quorumta check" on that node, with locations as pushed:LINE:COLUMN. If Invalid is
+	// set, nothing was pushed.
+	Output  []string `json:"said,omitempty"`
+	Invalid bool     `json:"wrong,omitempty"`
+	// StopsMail says why the configuration would stop all mail. It is then pushed only with Force.
+	StopsMail string `json:"stops,omitempty"`
+	Error     string `json:"error,omitempty"`
+}
+
+// ShowConfigurationRequest requests a pushed configuration by number. 0 means the newest or, if none has been
+// pushed, the node's own.
+type ShowConfigurationRequest struct {
+	Number uint64 `json:"number,omitempty"`
+}
+
+// ShownConfiguration is a configuration without its secrets.
+type ShownConfiguration struct {
+	Pushed StoredConfiguration `json:"pushed,omitzero"`
+	Text   string              `json:"text"`
+	// Files lists the paths of the files that were pushed with it. A witness does not know them.
+	Files []string `json:"files,omitempty"`
+}
+
+// DiffRequest compares the text of a configuration with a pushed one. Number 0 means the newest or, if none has
+// been pushed, the one that the node runs.
+type DiffRequest struct {
+	Text   string `json:"text"`
+	Number uint64 `json:"number,omitempty"`
+	// Name labels Text in the diff.
+	Name string `json:"name,omitempty"`
+}
+
+// ConfigurationDiff is the response to a DiffRequest.
+type ConfigurationDiff struct {
+	// ShownConfiguration is the configuration that the text was compared with.
+	ShownConfiguration
+	// Diff is a unified diff without secrets.
+	Diff string `json:"diff"`
+	// Notes name the changes that a push would leave out or that need a restart, one sentence each.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// ErrDiffUnavailable means that the caller lacks the admin role, or that the node runs an older version.
+var ErrDiffUnavailable = errors.New("cannot compare secrets and node-specific settings: either you lack the admin role, or the node runs an older version")
+
+// DiffConfiguration compares a configuration with a pushed one, or returns ErrDiffUnavailable.
+func (c *Client) DiffConfiguration(ctx context.Context, q DiffRequest) (*ConfigurationDiff, error) {
+	a, err := send(ctx, c, ProcConfigurationDiff, &q)
+	switch code := connect.CodeOf(err); {
+	case code == connect.CodePermissionDenied, code == connect.CodeUnimplemented:
+		return nil, ErrDiffUnavailable
+	case err != nil:
+		return nil, explainError(err)
+	}
+	return decodeResponse[ConfigurationDiff](*a.Msg)
+}
+
+// Push makes all members run a configuration.
+func (c *Client) Push(ctx context.Context, q PushRequest) (*PushResponse, error) {
+	return call(ctx, c, ProcConfigurationPush, &q)
+}
+
+// ShowConfiguration returns a pushed configuration without its secrets.
+func (c *Client) ShowConfiguration(ctx context.Context, number uint64) (*ShownConfiguration, error) {
+	return call(ctx, c, ProcConfigurationShow, &ShowConfigurationRequest{number})
+}

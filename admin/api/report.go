@@ -1,0 +1,131 @@
+package api
+
+import (
+	"context"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/internal/textfile"
+	"quorumta/queue/totals"
+)
+
+// ProcReportShow is the procedure that returns a monthly report.
+const ProcReportShow Procedure[ReportRequest, MonthlyReport] = "ReportShow"
+
+// MonthLayout is the format of a month, for time.Format.
+const MonthLayout = "2006-01"
+
+// ReportRequest requests a monthly report.
+type ReportRequest struct {
+	// Month is as for ParseMonth.
+	Month string `json:"month,omitempty"`
+	// Applications, unless empty, selects some of the applications that the caller may see.
+	Applications []string `json:"applications,omitempty"`
+}
+
+// ParseMonth returns the start of a retained month, which is given as 2026-11, as "last", or as "" for the current one.
+func ParseMonth(text string, now time.Time) (time.Time, error) {
+	current := totals.MonthOf(now)
+	switch text {
+	case "":
+		return current, nil
+	case "last":
+		return current.AddDate(0, -1, 0), nil
+	}
+	month, err := time.Parse(MonthLayout, text)
+	if err != nil {
+		return month, fmt.Errorf("that is not a month; write one such as %s, or last", current.Format(MonthLayout))
+	}
+	if oldest := totals.OldestMonth(now); month.Before(oldest) || month.After(current) {
+		return month, fmt.Errorf("there is no report for %s; choose a month from %s to %s", text, oldest.Format(MonthLayout), current.Format(MonthLayout))
+	}
+	return month, nil
+}
+
+// MonthlyReport describes the mail that was accepted in one month, in UTC, and its outcomes up to AsOf.
+type MonthlyReport struct {
+	Month string `json:"month"`
+	AsOf  Time   `json:"as_of"`
+	// InProgress means that the month has not ended.
+	InProgress bool `json:"in_progress"`
+	// Missing gives the reasons why the counts may be too low.
+	Missing []string `json:"missing,omitempty"`
+	// Selected is set if the request or the caller's access limits the report to these applications.
+	Selected []string `json:"selected,omitempty"`
+	// Applications is sorted by accepted recipients, most first. Days has a row for each day that has begun.
+	Applications []ReportRow `json:"applications"`
+	Days         []ReportRow `json:"days"`
+	Total        ReportRow   `json:"total"`
+}
+
+// ReportRow holds the counts of an application, of a day such as 2026-11-30, or of the whole report.
+type ReportRow struct {
+	Application string `json:"application,omitempty"`
+	Day         string `json:"day,omitempty"`
+	totals.Counts
+	// Queued counts the accepted recipients that have no outcome yet.
+	Queued int64 `json:"queued"`
+}
+
+// Percentages returns the shares of the accepted recipients that were delivered within 10 s, a minute and an hour,
+// each followed by unit. They are rounded down, so 100.00 means all. Without recipients, each is none.
+func (r *ReportRow) Percentages(unit, none string) []string {
+	if r.Accepted <= 0 {
+		return []string{none, none, none}
+	}
+	var shares []string
+	for _, n := range []int64{r.Within10s, r.Within1m, r.Within1h} {
+		hundredths := n * 10_000 / r.Accepted
+		shares = append(shares, fmt.Sprintf("%d.%02d%s", hundredths/100, hundredths%100, unit))
+	}
+	return shares
+}
+
+// Caveats returns sentences that say why the report is incomplete or not final.
+func (r *MonthlyReport) Caveats() []string {
+	var caveats []string
+	for _, reason := range r.Missing {
+		caveats = append(caveats, "The report is incomplete: "+reason+".")
+	}
+	if r.InProgress {
+		caveats = append(caveats, "The month has not ended.")
+	}
+	return caveats
+}
+
+// WriteCSV writes a row for each application or, with daily, for each day. Every row repeats the caveats, so that they
+// survive sorting and filtering. A report without mail has one row of zeros.
+func (r *MonthlyReport) WriteCSV(w io.Writer, daily bool) error {
+	records := [][]string{{
+		"period", "application", "messages", "accepted", "delivered", "failed", "removed", "queued", "within_10s", "within_1m", "within_1h",
+		"percent_within_10s", "percent_within_1m", "percent_within_1h", "caveats",
+	}}
+	rows := r.Applications
+	if daily {
+		rows = r.Days
+	} else if len(rows) == 0 {
+		rows = []ReportRow{r.Total}
+	}
+	caveats := textfile.EscapeCell(strings.Join(r.Caveats(), " "))
+	for _, row := range rows {
+		record := []string{r.Month, textfile.EscapeCell(row.Application)}
+		if daily {
+			record = []string{row.Day, textfile.EscapeCell(strings.Join(r.Selected, " "))}
+		}
+		for _, n := range []int64{row.Messages, row.Accepted, row.Delivered, row.Failed, row.Removed, row.Queued, row.Within10s, row.Within1m, row.Within1h} {
+			record = append(record, strconv.FormatInt(n, 10))
+		}
+		record = append(record, row.Percentages("", "")...)
+		records = append(records, append(record, caveats))
+	}
+	return csv.NewWriter(w).WriteAll(records)
+}
+
+// Report returns a monthly report.
+func (c *Client) Report(ctx context.Context, q ReportRequest) (*MonthlyReport, error) {
+	return call(ctx, c, ProcReportShow, &q)
+}

@@ -1,0 +1,256 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"quorumta/internal/errutil"
+	"quorumta/mail"
+)
+
+// Result is the result of a command that changes something. Its text output, exit status, audit record and page
+// in the web UI all derive from it.
+type Result struct {
+	// Matched counts the messages or other items that the command was about. Each of them is counted once more:
+	// in Changed, Skipped or UnknownCount.
+	Matched int         `json:"matched"`
+	Changed int         `json:"changed"`
+	Skipped []SkipGroup `json:"skipped,omitempty"`
+	// IDs lists the first messages that an action on retained mail has changed. A dry run lists them on request.
+	IDs []mail.MessageID `json:"ids,omitempty"`
+	// Partial names the changed recipients of the first messages whose other recipients were left as they were.
+	// PartialCount is the number of such messages.
+	Partial      []PartialChange `json:"partial,omitempty"`
+	PartialCount int             `json:"partial_count,omitempty"`
+	// InFlight counts the removed messages that were being sent, and may still arrive.
+	InFlight int `json:"in_flight,omitempty"`
+	// NeedUpgrade lists the first skipped messages that can be changed once the cluster's upgrade is finished.
+	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
+	// Unknown is set if the command may have changed more than Changed says, or still may.
+	Unknown      bool `json:"unknown,omitempty"`
+	UnknownCount int  `json:"unknown_count,omitempty"`
+	// Error is why the command did not finish. More items may then match.
+	Error string `json:"error,omitempty"`
+	// Warnings say why a command that finished may not have the intended effect.
+	Warnings []string `json:"warnings,omitempty"`
+	// Remaining describes the access that revoking a name has not ended.
+	Remaining []string `json:"remaining,omitempty"`
+	// DryRun is set if nothing was changed, and the counts are a prediction. Messages then lists the first
+	// messages that would change.
+	DryRun   bool      `json:"dry_run,omitempty"`
+	Messages []Message `json:"messages,omitempty"`
+
+	// Count and Left are for older clients. Count is Changed, except that it is the new number of shards after
+	// ClusterShards. Left has Error, and the reasons why messages could not be bounced or imported.
+	Count int      `json:"count,omitempty"`
+	Left  []string `json:"left,omitempty"`
+}
+
+// SkipGroup counts the items that were left as they were for one reason.
+type SkipGroup struct {
+	Reason string `json:"reason"`
+	Count  int    `json:"count"`
+	// IDs lists the first few messages.
+	IDs []mail.MessageID `json:"ids,omitempty"`
+}
+
+// PartialChange is a message of which a command has changed only some recipients.
+type PartialChange struct {
+	ID mail.MessageID `json:"id"`
+	// Recipients lists the first of them, and Count is their number.
+	Recipients []string `json:"recipients"`
+	Count      int      `json:"count"`
+}
+
+// String returns the message ID and the recipients.
+func (p PartialChange) String() string {
+	text := string(p.ID) + ": only " + strings.Join(p.Recipients, ", ")
+	if more := p.Count - len(p.Recipients); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// Limits on SkipGroup.IDs, Result.Partial, PartialChange.Recipients and Result.NeedUpgrade.
+const maxSkippedIDs, maxPartial, maxPartialRecipients, maxNeedUpgrade = 10, 1000, 20, 10_000
+
+// ErrNeedsUpgrade means that a command has skipped the messages in Result.NeedUpgrade.
+var ErrNeedsUpgrade = errors.New("a message that also has other recipients was skipped, because that needs format version 14; " +
+	"upgrade every node, run quorumta cluster upgrade finish, and repeat the command")
+
+// skippedInseparable is the SkipGroup.Reason of the messages that cause ErrInseparable. Up to maxPartial of them are named.
+const skippedInseparable = "the expression matches the recipients only together, and none by itself"
+
+// ErrInseparable means that a command has skipped messages because it cannot tell which recipients are meant.
+var ErrInseparable = errors.New("a message was skipped, because the expression does not say which of its recipients to change; " +
+	"use an expression that is true for each of them, or give the message ID to change all")
+
+// AddPartial notes the changed recipients of a message that also has others.
+func (d *Result) AddPartial(id mail.MessageID, recipients []string) {
+	first := slices.Clone(recipients[:min(len(recipients), maxPartialRecipients)])
+	d.Add(Result{Partial: []PartialChange{{id, first, len(recipients)}}, PartialCount: 1})
+}
+
+// ChangedResult returns the result of a command that changed n items.
+func ChangedResult(n int) *Result { return &Result{Matched: n, Changed: n, Count: n} }
+
+// UnchangedResult returns the result of a command that left its one item as it was.
+func UnchangedResult(reason string) *Result {
+	return &Result{Matched: 1, Skipped: []SkipGroup{{Reason: reason, Count: 1}}}
+}
+
+// AddChanged counts n changed items.
+func (d *Result) AddChanged(n int) { d.Add(*ChangedResult(n)) }
+
+// AddUnknown counts n items that may have changed, or still may.
+func (d *Result) AddUnknown(n int) { d.Add(Result{Matched: n, UnknownCount: n, Unknown: true}) }
+
+// AddSkipped counts a message that was left as it was.
+func (d *Result) AddSkipped(reason string, id mail.MessageID) {
+	d.Add(Result{Matched: 1, Skipped: []SkipGroup{{reason, 1, []mail.MessageID{id}}}})
+}
+
+// Warn adds a warning.
+func (d *Result) Warn(text string) { d.Warnings = append(d.Warnings, text) }
+
+// Add merges the result of another request into d.
+func (d *Result) Add(o Result) {
+	d.Matched, d.Changed, d.Count, d.UnknownCount = d.Matched+o.Matched, d.Changed+o.Changed, d.Count+o.Count, d.UnknownCount+o.UnknownCount
+	d.Unknown, d.DryRun = d.Unknown || o.Unknown, d.DryRun || o.DryRun
+	d.Warnings, d.Messages, d.Left = append(d.Warnings, o.Warnings...), append(d.Messages, o.Messages...), append(d.Left, o.Left...)
+	d.Partial = append(d.Partial, o.Partial[:min(len(o.Partial), maxPartial-len(d.Partial))]...)
+	d.PartialCount += o.PartialCount
+	d.IDs = append(d.IDs, o.IDs[:min(len(o.IDs), MaxListedIDs-len(d.IDs))]...)
+	d.InFlight += o.InFlight
+	d.NeedUpgrade = append(d.NeedUpgrade, o.NeedUpgrade[:min(len(o.NeedUpgrade), maxNeedUpgrade-len(d.NeedUpgrade))]...)
+	if d.Error == "" {
+		d.Error = o.Error
+	}
+	for _, more := range o.Skipped {
+		i := slices.IndexFunc(d.Skipped, func(s SkipGroup) bool { return s.Reason == more.Reason })
+		if i < 0 {
+			i, d.Skipped = len(d.Skipped), append(d.Skipped, SkipGroup{Reason: more.Reason})
+		}
+		s := &d.Skipped[i]
+		limit := maxSkippedIDs
+		if s.Reason == skippedInseparable {
+			limit = maxPartial
+		}
+		s.Count += more.Count
+		s.IDs = append(s.IDs, more.IDs[:min(len(more.IDs), limit-len(s.IDs))]...)
+	}
+}
+
+// Notes describes the items that were skipped or whose outcome is unknown, and the warnings, a line each.
+func (d *Result) Notes() (lines []string) {
+	for _, s := range d.Skipped {
+		line := fmt.Sprintf("%d skipped: %s", s.Count, s.Reason)
+		if len(s.IDs) == s.Count {
+			line += " (" + strings.Trim(fmt.Sprint(s.IDs), "[]") + ")"
+		} else if s.Reason == skippedInseparable {
+			line += " (" + strings.Trim(fmt.Sprint(s.IDs), "[]") + " and others)"
+		}
+		lines = append(lines, line)
+	}
+	if d.InFlight > 0 {
+		lines = append(lines, fmt.Sprintf("warning: %d with a delivery in progress, which may still succeed; search and queue show report the outcome", d.InFlight))
+	}
+	if len(d.NeedUpgrade) > maxSkippedIDs {
+		lines = append(lines, "skipped until the upgrade is finished: "+strings.Trim(fmt.Sprint(d.NeedUpgrade), "[]"))
+	}
+	if d.UnknownCount > 0 {
+		lines = append(lines, fmt.Sprintf("%d with an unknown outcome", d.UnknownCount))
+	}
+	for _, text := range d.Warnings {
+		lines = append(lines, "warning: "+text)
+	}
+	for _, text := range d.Remaining {
+		lines = append(lines, "not revoked: "+text)
+	}
+	return lines
+}
+
+// Err returns nil if the command finished, and otherwise an error that wraps ErrNoQuorum and, if the outcome is
+// unknown, ErrOutcomeUnknown. It returns ErrNeedsUpgrade or ErrInseparable if the command finished, but had to skip
+// messages for that reason.
+func (d *Result) Err() error {
+	switch {
+	case d.Unknown:
+		return errutil.Mark(fmt.Errorf("for the rest, %w (%s)", ErrOutcomeUnknown, d.Error), ErrNoQuorum)
+	case d.Error != "":
+		return fmt.Errorf("%w (%s)", ErrNoQuorum, d.Error)
+	case len(d.NeedUpgrade) > 0:
+		return ErrNeedsUpgrade
+	case slices.ContainsFunc(d.Skipped, func(s SkipGroup) bool { return s.Reason == skippedInseparable }):
+		return ErrInseparable
+	}
+	return nil
+}
+
+// resultHeader is the header of an error response that carries the result up to the error.
+const resultHeader = "Quorumta-Result-Bin"
+
+// AttachTo adds the counts of a command that did not finish to its error response.
+func (d *Result) AttachTo(err *connect.Error) {
+	text, _ := json.Marshal(Result{ // strings and numbers always encode
+		Matched: d.Matched, Changed: d.Changed, Count: d.Count, Skipped: d.Skipped, UnknownCount: d.UnknownCount, DryRun: d.DryRun,
+	})
+	err.Meta().Set(resultHeader, connect.EncodeBinaryHeader(text))
+}
+
+// partialError is an error together with the result up to that error.
+type partialError struct {
+	error
+	done Result
+}
+
+// Unwrap returns the error.
+func (e *partialError) Unwrap() error { return e.error }
+
+// withResult returns explained, the operator's version of the error remote, with the result that remote carries.
+func withResult(explained, remote error) error {
+	if coded, ok := errors.AsType[*connect.Error](remote); ok {
+		partial := &partialError{error: explained}
+		if text, err := connect.DecodeBinaryHeader(coded.Meta().Get(resultHeader)); err == nil && json.Unmarshal(text, &partial.done) == nil {
+			return partial
+		}
+	}
+	return explained
+}
+
+// callChange calls a procedure that changes something. The result is valid even with an error.
+func callChange[Q any](ctx context.Context, c *Client, p Procedure[Q, Result], q *Q) (Result, error) {
+	response, err := call(ctx, c, p, q)
+	if err != nil {
+		var d Result
+		if partial, ok := errors.AsType[*partialError](err); ok {
+			d = partial.done
+		}
+		d.Error, d.Unknown = err.Error(), errors.Is(err, ErrOutcomeUnknown)
+		return d, err
+	}
+	d := *response
+	if d.Matched == 0 && d.Count > 0 { // an older version sends only Count, Left and Unknown
+		d.Matched, d.Changed = d.Count, d.Count
+		if string(p) != string(ProcQueueBounce) {
+			d.Error = strings.Join(d.Left, "; ")
+		}
+	}
+	return d, d.Err()
+}
+
+// callChangeOne is like change for a procedure that always matches something. An older version sends no counts for
+// those, which must not be read as "nothing changed".
+func callChangeOne[Q any](ctx context.Context, c *Client, p Procedure[Q, Result], q *Q) (Result, error) {
+	d, err := callChange(ctx, c, p, q)
+	if err == nil && d.Matched == 0 {
+		d.AddChanged(1)
+	}
+	return d, err
+}

@@ -1,0 +1,134 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+)
+
+// Sites is the state of destinations, both cluster-wide and on the responding node.
+type Sites struct {
+	// Suspensions lists operators' suspensions, and Throttles the adaptive throttling learned from replies. Both are
+	// cluster-wide.
+	Suspensions []SiteSuspension `json:"orders"`
+	Throttles   []Throttle       `json:"lessons"`
+	// Sites lists the responding node's destinations, and Cluster combines those of all responding nodes.
+	Sites   []Site `json:"sites"`
+	Cluster []Site `json:"cluster,omitempty"`
+	// Reroutes lists the routing overrides for domains.
+	Reroutes []Reroute `json:"reroutes,omitempty"`
+	// WarmUps is the cluster-wide progress of IP addresses being warmed up.
+	WarmUps []WarmUp `json:"warm_ups,omitempty"`
+	// Waiting is the cluster's waiting mail. Older versions omit it.
+	Waiting *WaitingMail `json:"waiting,omitempty"`
+}
+
+// WarmUp describes the latest day on which an IP address being warmed up had mail for a provider. It counts
+// recipients across all nodes.
+type WarmUp struct {
+	Address  string `json:"address"`
+	Provider string `json:"provider"`
+	Date     string `json:"date"`
+	// State is growing, held (replies are worse), stopped (for the rest of the day) or warm.
+	State string `json:"state"`
+	// Assigned recipients were given to the address, out of Limit. Blamed ones were rejected because of our
+	// sending rate, reputation or content.
+	Limit     int `json:"limit"`
+	Assigned  int `json:"assigned"`
+	Delivered int `json:"delivered"`
+	Blamed    int `json:"blamed"`
+}
+
+// SiteSuspension is an operator's suspension of mail.
+type SiteSuspension struct {
+	// Subject is site, sender, domain or login, and Name selects one.
+	Subject string `json:"subject"`
+	Name    string `json:"name"`
+	By      string `json:"by"`
+	Reason  string `json:"why,omitempty"`
+	At      Time   `json:"at"`
+	Until   *Time  `json:"until,omitempty"`
+}
+
+// Reroute is a routing override that sends a domain's mail to Hosts regardless of the routers. A request
+// without hosts removes it.
+type Reroute struct {
+	Domain string   `json:"domain"`
+	Hosts  []string `json:"hosts,omitempty"`
+	By     string   `json:"by"`
+	Reason string   `json:"why,omitempty"`
+	At     *Time    `json:"at,omitempty"`
+	Until  *Time    `json:"until,omitempty"`
+}
+
+// Throttle is an adaptive throttling entry for a destination. Its JSON has site, rule, pattern, reply, and one
+// of suspend, connections and factor.
+type Throttle struct {
+	Details json.RawMessage `json:"lesson"`
+	At      Time            `json:"at"`
+	Until   *Time           `json:"until,omitempty"`
+}
+
+// Site is one node's state for a destination.
+type Site struct {
+	Key string `json:"key"`
+	// BaseKey is the key without its source, if that differs from Key.
+	BaseKey string   `json:"place,omitempty"`
+	Hosts   []string `json:"hosts"`
+	// Provider is the provider profile that matches the hosts.
+	Provider string `json:"provider,omitempty"`
+	// Limits describes the current limits, including adaptive throttling, such as "10 connections".
+	Limits []string `json:"limits,omitempty"`
+	// Connections counts those that are open or opening, and Limit is the current maximum.
+	Connections int `json:"connections"`
+	Limit       int `json:"limit"`
+	// Waiting counts this node's jobs that are waiting for a connection. Sites.Waiting has all waiting mail.
+	Waiting int `json:"waiting"`
+	// Rules names the rules that apply. Share is this node's fraction of their rate limits, absent if none is
+	// shared.
+	Rules []string `json:"rules,omitempty"`
+	Share *float64 `json:"share,omitempty"`
+	// Suspended is the end of the backoff after its hosts failed, and Reason the last error.
+	Suspended *Time  `json:"suspended,omitempty"`
+	Reason    string `json:"why,omitempty"`
+	// Failing is when the failures began. It remains set after the backoff until a connection succeeds.
+	Failing *Time `json:"failing,omitempty"`
+	// Hang describes the sessions that hang. In a combination of several nodes, it is set only if that is why the
+	// destination is failing.
+	Hang *SiteHang `json:"hang,omitempty"`
+	// MailSuspended means that its mail is suspended by an operator or by adaptive throttling.
+	MailSuspended bool `json:"ordered,omitempty"`
+	// Recent is what it has recently done with recipients. Older versions omit it.
+	Recent *SiteOutcomes `json:"recent,omitempty"`
+}
+
+// SitesRequest requests all destinations, or those whose key, host or provider is Name.
+type SitesRequest struct {
+	Name string `json:"name,omitempty"`
+}
+
+// SuspendRequest suspends or resumes mail.
+type SuspendRequest struct {
+	Subject string `json:"subject"`
+	Name    string `json:"name"`
+	// Resume resumes mail. For a destination it also ends adaptive throttling and backoff.
+	Resume bool   `json:"end,omitempty"`
+	Until  *Time  `json:"until,omitempty"`
+	By     string `json:"by"`
+	Reason string `json:"why,omitempty"`
+}
+
+// Sites returns the state of the destinations that match name, or of all if name is "".
+func (c *Client) Sites(ctx context.Context, name string) (*Sites, error) {
+	return call(ctx, c, ProcSiteList, &SitesRequest{Name: name})
+}
+
+// Suspend suspends or resumes mail. Resuming counts the shared entries that it removes, and the node's
+// destinations whose backoff ends.
+func (c *Client) Suspend(ctx context.Context, q SuspendRequest) (Result, error) {
+	return callChange(ctx, c, ProcSiteSuspend, &q)
+}
+
+// RerouteDomain sets or removes a domain's routing override.
+func (c *Client) RerouteDomain(ctx context.Context, q Reroute) (Result, error) {
+	return callChange(ctx, c, ProcSiteReroute, &q)
+}

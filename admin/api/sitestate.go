@@ -1,0 +1,303 @@
+package api
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// SiteOutcomes is what a destination has recently done with its recipients.
+type SiteOutcomes struct {
+	// At is the time of this report. Older versions omit it.
+	At Time `json:"at,omitzero"`
+	// Delivered is the time of the last delivery.
+	Delivered *Time `json:"delivered,omitempty"`
+	// Undelivered counts the recipients that were deferred or rejected after that, the first of them at Since.
+	// Domains lists a few of their domains.
+	Undelivered int      `json:"undelivered,omitempty"`
+	Since       *Time    `json:"since,omitempty"`
+	Domains     []string `json:"domains,omitempty"`
+	// Times holds the times of the last few of those recipients on one node, oldest first. Older versions omit it.
+	Times []Time `json:"times,omitempty"`
+	// Replies holds the latest failures of each kind, newest first.
+	Replies []SiteReply `json:"replies,omitempty"`
+	// Error is the kind of the error in Site.Why.
+	Error string `json:"error,omitempty"`
+	// Stale means that the last attempt failed but no longer matters: its mail has left the queue or now goes
+	// elsewhere.
+	Stale bool `json:"stale,omitempty"`
+	// Configured means that a router names the hosts, as opposed to an MX record.
+	Configured bool `json:"configured,omitempty"`
+	// Listed means that a current router lists the hosts as they are, without a table or a routing override.
+	Listed bool `json:"listed,omitempty"`
+	// Refusing means that a configured host refuses the node's address, account or certificate.
+	Refusing bool `json:"refusing,omitempty"`
+	// Limited means that Site.Reason only reports a limit on our rate or connections.
+	Limited bool `json:"limited,omitempty"`
+}
+
+// SiteReply is the last of Count similar failures at a destination.
+type SiteReply struct {
+	Host  string `json:"host,omitempty"`
+	Reply string `json:"reply"`
+	// Error is the kind of error. Permanent is set for a rejection.
+	Error     string `json:"error,omitempty"`
+	Permanent bool   `json:"permanent,omitempty"`
+	At        Time   `json:"at"`
+	Count     int    `json:"count"`
+	// Summary is Reply without addresses and words from the message's subject. Ordinary means that working hosts
+	// cause such failures too. Older versions omit both.
+	Summary  string `json:"summary,omitempty"`
+	Ordinary bool   `json:"ordinary,omitempty"`
+	// Limit means that it reports a limit on our rate or connections.
+	Limit bool `json:"limit,omitempty"`
+}
+
+// SiteState summarizes a destination. The command line and the web UI both show it.
+type SiteState string
+
+// The states of a destination.
+const (
+	SiteSuspended SiteState = "suspended"         // by an operator or by adaptive throttling
+	SiteFailing   SiteState = "failing"           // no session can be opened, its sessions hang, or it refuses us
+	SiteLimiting  SiteState = "limiting our rate" // it accepts mail, but more slowly than we offer it
+	SiteRejecting SiteState = "rejecting mail"    // its last recipients were rejected
+	SiteDeferring SiteState = "deferring mail"    // its last recipients were deferred
+	SiteHealthy   SiteState = "works"             // its last recipients were delivered
+	SiteUntried   SiteState = "no result yet"     // no attempt has finished
+	SiteUnknown   SiteState = "unknown"           // a configured next hop has failed, and no mail is left to try it with
+	SiteIdle      SiteState = "idle"              // any other stale failure
+)
+
+const (
+	// MinConsecutiveFailures is the number of consecutive undelivered recipients that make a destination a problem.
+	MinConsecutiveFailures = 3
+	// deliveryGrace is how long after a delivery a shorter run does not change a destination's state.
+	deliveryGrace = time.Minute
+	// unlistedTTL is how long a stale failure matters at a next hop that may never be used again.
+	unlistedTTL = time.Hour
+)
+
+// State returns the destination's state.
+func (x *Site) State() SiteState {
+	r := x.Recent
+	switch {
+	case x.MailSuspended:
+		return SiteSuspended
+	case r != nil && r.Stale && r.Configured && x.hasUnresolvedFailure():
+		return SiteUnknown
+	case r != nil && r.Stale:
+		return SiteIdle
+	case x.isOnlyLimited():
+		return SiteLimiting
+	case x.Suspended != nil || x.Failing != nil:
+		return SiteFailing
+	case r == nil || r.Delivered == nil && x.LastFailure() == nil:
+		return SiteUntried
+	}
+	switch last := x.LastFailure(); {
+	case last == nil, r.Undelivered < MinConsecutiveFailures && r.Delivered != nil && last.At.Sub(r.Delivered.Time) < deliveryGrace:
+		return SiteHealthy
+	case last.Permanent:
+		return SiteRejecting
+	}
+	return SiteDeferring
+}
+
+// hasUnresolvedFailure reports whether the destination has delivered nothing since a failure that working hosts do
+// not cause, and may be needed again. x.Recent must be set.
+func (x *Site) hasUnresolvedFailure() bool {
+	r := x.Recent
+	matters := func(at Time) bool { return r.Listed || r.At.Sub(at.Time) < unlistedTTL }
+	if x.Failing != nil && matters(*x.Failing) {
+		return true
+	}
+	return slices.ContainsFunc(r.Replies, func(s SiteReply) bool {
+		return !s.Ordinary && matters(s.At) && (r.Delivered == nil || s.At.After(r.Delivered.Time))
+	})
+}
+
+// LastReason returns the host and reply of the last failure that is known, even if it is stale, or "".
+func (x *Site) LastReason() string {
+	if x.Reason != "" || x.Recent == nil || len(x.Recent.Replies) == 0 {
+		return x.Reason
+	}
+	last := &x.Recent.Replies[0]
+	return last.Host + ": " + last.Reply
+}
+
+// IsProblem reports whether the destination needs attention: it is failing, or has not accepted any of its
+// last MinConsecutiveFailures recipients.
+func (x *Site) IsProblem() bool {
+	s := x.State()
+	return s == SiteFailing || (s == SiteRejecting || s == SiteDeferring) && x.Recent.Undelivered >= MinConsecutiveFailures
+}
+
+// LastFailure returns the last deferral or rejection, or nil if mail has been delivered since.
+func (x *Site) LastFailure() *SiteReply {
+	if r := x.Recent; r != nil && r.Undelivered > 0 && len(r.Replies) > 0 {
+		return &r.Replies[0]
+	}
+	return nil
+}
+
+// MergeSites combines the destinations of several nodes, sorted by key. It sums their connections and waiting
+// jobs, and ignores failures that are stale or that a later delivery on another node has outdated. nodes may
+// have nil values, and is not modified.
+func MergeSites(nodes map[string]*Sites) []Site {
+	byKey := map[string][]Site{}
+	for _, node := range slices.Sorted(maps.Keys(nodes)) {
+		if s := nodes[node]; s != nil {
+			for _, x := range s.Sites {
+				byKey[x.Key] = append(byKey[x.Key], x)
+			}
+		}
+	}
+	var all []Site
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		all = append(all, mergeSite(byKey[key]))
+	}
+	return all
+}
+
+// mergeSite combines the views that several nodes have of one destination.
+func mergeSite(views []Site) Site {
+	all := views[0]
+	all.Connections, all.Limit, all.Waiting = 0, 0, 0
+	all.Suspended, all.Failing, all.Reason, all.Recent = nil, nil, "", mergeOutcomes(views)
+	var reasonAt time.Time
+	for i := range views {
+		x := &views[i]
+		all.Connections, all.Limit, all.Waiting = all.Connections+x.Connections, all.Limit+x.Limit, all.Waiting+x.Waiting
+		all.MailSuspended = all.MailSuspended || x.MailSuspended
+		if x.Suspended == nil && x.Failing == nil || x.Recent != nil && x.Recent.Stale && !all.Recent.Stale {
+			continue
+		}
+		if x.Recent == nil && x.Suspended == nil && slices.ContainsFunc(views, isConnected) {
+			continue // an older version, which does not report that its state is stale
+		}
+		all.Suspended, all.Failing, all.Reason = earlier(all.Suspended, x.Suspended), earlier(all.Failing, x.Failing), cmp.Or(all.Reason, x.Reason)
+		if x.Recent != nil {
+			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
+			all.Recent.Refusing = all.Recent.Refusing || x.Recent.Refusing
+			all.Recent.Limited = all.Recent.Limited || x.Recent.Limited
+		}
+		if at := x.reasonTime(); at.After(reasonAt) { // an idle node does not notice that the reply has changed
+			reasonAt = at
+			all.Reason = x.Reason
+			all.Recent.Error = x.Recent.Error
+			all.Recent.Limited = x.Recent.Limited
+		}
+	}
+	all.addHangs(views)
+	return all
+}
+
+// reasonTime returns when a node last had the failure in x.Reason, or the zero time if that is unknown.
+func (x *Site) reasonTime() time.Time {
+	if x.Recent == nil {
+		return time.Time{}
+	}
+	_, reply, _ := strings.Cut(x.Reason, ": ")
+	for _, r := range x.Recent.Replies {
+		if similarReplies(r.Reply, reply) {
+			return r.At.Time
+		}
+	}
+	return time.Time{}
+}
+
+// isConnected reports whether a node has connections to a destination and does not consider it failing.
+func isConnected(x Site) bool { return x.Connections > 0 && x.Suspended == nil && x.Failing == nil }
+
+// mergeOutcomes combines the outcomes that several nodes have seen at one destination. It returns nil if none
+// of them reports any.
+func mergeOutcomes(views []Site) *SiteOutcomes {
+	if !slices.ContainsFunc(views, func(x Site) bool { return x.Recent != nil }) {
+		return nil
+	}
+	all := &SiteOutcomes{}
+	for i := range views {
+		if r := views[i].Recent; r != nil && r.Delivered != nil && (all.Delivered == nil || r.Delivered.After(all.Delivered.Time)) {
+			all.Delivered = r.Delivered
+		}
+	}
+	stale, current := false, false
+	for i := range views {
+		x, last := &views[i], views[i].LastFailure()
+		latest := last != nil && (all.Delivered == nil || last.At.After(all.Delivered.Time))
+		if x.Recent == nil {
+			current = true
+			continue
+		}
+		all.Configured = all.Configured || x.Recent.Configured
+		all.Listed = all.Listed || x.Recent.Listed
+		if x.Recent.At.After(all.At.Time) {
+			all.At = x.Recent.At
+		}
+		all.addReplies(x.Recent.Replies)
+		switch {
+		case x.Recent.Stale:
+			stale = stale || latest || all.Delivered == nil
+		case latest:
+			count, since := x.Recent.undeliveredAfter(all.Delivered)
+			all.Undelivered, all.Since = all.Undelivered+count, earlier(all.Since, since)
+			all.Domains = append(all.Domains, x.Recent.Domains...)
+			current = true
+		case x.Suspended != nil || x.Failing != nil:
+			current = true
+		}
+	}
+	slices.Sort(all.Domains)
+	all.Domains, all.Stale = slices.Compact(all.Domains), stale && !current
+	return all
+}
+
+// undeliveredAfter returns how many of a node's undelivered recipients are known to have followed a delivery on
+// any node, and the time of the first. The node's last failure must be later than delivered, which may be nil.
+func (o *SiteOutcomes) undeliveredAfter(delivered *Time) (count int, since *Time) {
+	if delivered == nil || len(o.Times) == 0 || o.Since != nil && o.Since.After(delivered.Time) {
+		return o.Undelivered, o.Since
+	}
+	first := slices.IndexFunc(o.Times, func(at Time) bool { return at.After(delivered.Time) })
+	if first < 0 { // the same mailbox has failed again
+		return 1, &o.Replies[0].At
+	}
+	return len(o.Times) - first, &o.Times[first]
+}
+
+// addReplies merges another node's replies into o.Replies.
+func (o *SiteOutcomes) addReplies(replies []SiteReply) {
+	for _, r := range replies {
+		i := slices.IndexFunc(o.Replies, func(old SiteReply) bool { return old.Error == r.Error && similarReplies(old.Reply, r.Reply) })
+		switch {
+		case i < 0:
+			o.Replies = append(o.Replies, r)
+		case r.At.After(o.Replies[i].At.Time):
+			r.Count += o.Replies[i].Count
+			o.Replies[i] = r
+		default:
+			o.Replies[i].Count += r.Count
+		}
+	}
+	slices.SortStableFunc(o.Replies, func(a, b SiteReply) int { return b.At.Compare(a.At.Time) })
+}
+
+// replyCodes matches the code and enhanced code at the start of an SMTP reply.
+var replyCodes = regexp.MustCompile(`^[2-5]\d\d\b(?:[- ][245]\.\d+\.\d+)?`)
+
+// similarReplies reports whether two SMTP replies have the same codes, or two errors the same text.
+func similarReplies(a, b string) bool {
+	return cmp.Or(replyCodes.FindString(a), a) == cmp.Or(replyCodes.FindString(b), b)
+}
+
+// earlier returns the earlier of two optional times.
+func earlier(a, b *Time) *Time {
+	if a == nil || b != nil && b.Before(a.Time) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,58 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The keys of Configuration.TLSKeys.
+const (
+	keyClients         = "tls.clients"
+	keyAllowServerAuth = "tls.allow_server_auth"
+	keyACMEHTTP        = "tls.acme.http"
+	keyACMETLS         = "tls.acme.tls"
+)
+
+// MissingTLSKeyAdvice says how to resolve the notices of LackingKeys.
+const MissingTLSKeyAdvice = "apply does not copy tls, so add the key on each of these nodes and restart them, one at a time"
+
+// LackingKeys describes each key of the section tls that the shared settings depend on, but that some nodes lack. It
+// never names a node that does not report these keys.
+func (s *Status) LackingKeys() (notices []string) {
+	have := map[string][]string{}
+	lack := map[string][]string{}
+	for _, n := range s.Nodes {
+		if n.Configuration == nil {
+			continue
+		}
+		for key, isSet := range n.Configuration.TLSKeys {
+			if isSet {
+				have[key] = append(have[key], n.Name)
+			} else {
+				lack[key] = append(lack[key], n.Name)
+			}
+		}
+	}
+	report := func(key, consequence string) {
+		if nodes := lack[key]; len(nodes) > 0 {
+			slices.Sort(nodes)
+			notices = append(notices, fmt.Sprintf("%s is not set on %s, so %s", key, strings.Join(nodes, ", "), consequence))
+		}
+	}
+	report(keyClients, "client.certificate is always empty there")
+	if len(have[keyAllowServerAuth]) > 0 { // only the other nodes show that it is wanted
+		report(keyAllowServerAuth, "some client certificates that other nodes accept are ignored there")
+	}
+	if len(lack[keyACMEHTTP]) == 0 || len(lack[keyACMETLS]) == 0 { // all nodes answer one type of challenge
+		return notices
+	}
+	const unanswered = "an ACME order can fail for any name that points there"
+	if len(have[keyACMETLS]) > 0 {
+		report(keyACMETLS, unanswered)
+	}
+	if len(have[keyACMEHTTP]) > 0 || len(have[keyACMETLS]) == 0 {
+		report(keyACMEHTTP, unanswered)
+	}
+	return notices
+}

@@ -1,0 +1,78 @@
+package api
+
+import (
+	"context"
+
+	"quorumta/telemetry/transcript"
+)
+
+// The procedures for SMTP transcripts.
+const (
+	ProcTranscriptStart Procedure[CaptureRequest, Transcript]    = "TranscriptStart"
+	ProcTranscriptShow  Procedure[TranscriptRequest, Transcript] = "TranscriptShow"
+	ProcTranscriptStop  Procedure[TranscriptRequest, Transcript] = "TranscriptStop"
+	ProcTranscriptList  Procedure[struct{}, Captures]            = "TranscriptList"
+)
+
+// CaptureRequest starts a capture of SMTP dialogues on all nodes.
+type CaptureRequest struct {
+	transcript.Selector
+	// LifeSeconds is how long the capture runs, at most an hour.
+	LifeSeconds int    `json:"life_seconds"`
+	By          string `json:"by,omitempty"`
+}
+
+// TranscriptRequest names a capture.
+type TranscriptRequest struct {
+	Capture string `json:"capture"`
+	// Cursor, from an earlier response, omits the lines up to that response.
+	Cursor map[string]int `json:"cursor,omitempty"`
+}
+
+// CaptureStatus describes a capture. It is running if any node that has responded still records it.
+type CaptureStatus struct {
+	transcript.Capture
+	Running bool `json:"running"`
+}
+
+// Transcript holds the lines of a capture, in the order of their times.
+type Transcript struct {
+	CaptureStatus
+	// Nodes lists the nodes that have the capture, and Missing the reasons why sessions may be missing.
+	Nodes   []string         `json:"nodes"`
+	Missing []string         `json:"missing,omitempty"`
+	Lines   []TranscriptLine `json:"lines"`
+	Cursor  map[string]int   `json:"cursor"`
+}
+
+// TranscriptLine is a line that a node has recorded.
+type TranscriptLine struct {
+	Node string `json:"node"`
+	transcript.Line
+}
+
+// Captures lists the captures that can be read, newest first. Missing describes the nodes that did not respond.
+type Captures struct {
+	Captures []CaptureStatus `json:"captures"`
+	Missing  []string        `json:"missing,omitempty"`
+}
+
+// StartCapture starts a capture. It succeeds if any node has started it.
+func (c *Client) StartCapture(ctx context.Context, q CaptureRequest) (*Transcript, error) {
+	return call(ctx, c, ProcTranscriptStart, &q)
+}
+
+// Transcript returns the lines of a capture.
+func (c *Client) Transcript(ctx context.Context, q TranscriptRequest) (*Transcript, error) {
+	return call(ctx, c, ProcTranscriptShow, &q)
+}
+
+// StopCapture ends a capture and returns its lines.
+func (c *Client) StopCapture(ctx context.Context, q TranscriptRequest) (*Transcript, error) {
+	return call(ctx, c, ProcTranscriptStop, &q)
+}
+
+// Captures lists the running and recent captures.
+func (c *Client) Captures(ctx context.Context) (*Captures, error) {
+	return call(ctx, c, ProcTranscriptList, &struct{}{})
+}

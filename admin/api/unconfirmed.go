@@ -1,0 +1,39 @@
+package api
+
+import (
+	"slices"
+	"time"
+)
+
+// Trial returns the configuration that awaits confirmation, or false if there is none. Only its number is set if it is
+// not retained.
+func (s *Status) Trial() (StoredConfiguration, bool) {
+	u := s.Unconfirmed
+	if u == nil || u.RollbackReason != "" {
+		return StoredConfiguration{}, false
+	}
+	if i := slices.IndexFunc(s.Configurations, func(p StoredConfiguration) bool { return p.Number == u.Number }); i >= 0 {
+		return s.Configurations[i], true
+	}
+	return StoredConfiguration{Number: u.Number}, true
+}
+
+// applyDelay is how long after a rollback attempts may still end under the configuration that it replaced.
+const applyDelay = 10 * time.Second
+
+// RolledBackAt returns the number of the configuration that was in effect at a time, if no node runs it since its
+// rollback. Otherwise it returns 0.
+func (s *Status) RolledBackAt(t time.Time) uint64 {
+	all := s.Configurations
+	for i := len(all) - 1; i > 0; i-- {
+		bad, next := &all[i-1], &all[i]
+		if RolledBackBy(next.By) == "" || t.Before(bad.At.Time) || t.After(next.At.Add(applyDelay)) {
+			continue
+		}
+		runsBad := func(n Node) bool { return n.Configuration != nil && n.Configuration.Digest == bad.Digest }
+		if !slices.ContainsFunc(s.Nodes, runsBad) {
+			return bad.Number
+		}
+	}
+	return 0
+}

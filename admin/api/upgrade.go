@@ -1,0 +1,59 @@
+package api
+
+// Upgrade is the response to "cluster upgrade status". A level is a format version, which determines the kinds
+// of events that may be written.
+type Upgrade struct {
+	// Level is the enabled format version, Ready the newest that all members support, and Newest the newest
+	// that any member supports.
+	Level   int             `json:"level"`
+	Ready   int             `json:"ready"`
+	Newest  int             `json:"newest"`
+	Members []MemberVersion `json:"members"`
+}
+
+// MemberVersion is the software version and format version of a member.
+type MemberVersion struct {
+	Node    string `json:"node"`
+	Version string `json:"version"`
+	Level   int    `json:"level"`
+}
+
+// SkipRequest makes all replicas of a shard skip a log entry.
+type SkipRequest struct {
+	Shard uint16 `json:"shard"`
+	Index uint64 `json:"index"`
+	// Force skips the entry even if no responding replica has stopped at it.
+	Force bool `json:"force,omitempty"`
+}
+
+// BackupRequest requests a backup at no more than Rate bytes per second; 0 means no limit.
+type BackupRequest struct {
+	Rate int64 `json:"rate,omitempty"`
+	// Secrets includes the secrets of the node that no stored configuration has.
+	Secrets bool `json:"secrets,omitempty"`
+}
+
+// BackupPart is a chunk of the backup file or a progress report.
+type BackupPart struct {
+	Data     []byte          `json:"data,omitempty"`
+	Progress *BackupProgress `json:"progress,omitempty"`
+	// Omitted, in the last part, names what the backup leaves out.
+	Omitted *[]string `json:"omitted,omitempty"`
+}
+
+// BackupProgress reports the shard being copied, its position (Nth of Of) and its size in bytes.
+type BackupProgress struct {
+	Shard uint16 `json:"shard"`
+	Nth   int    `json:"nth"`
+	Of    int    `json:"of"`
+	Bytes int64  `json:"bytes"`
+	// Node is the node whose replica is copied.
+	Node string `json:"node"`
+}
+
+// FinishUpgradeResponse is the status after an upgrade has been finalized.
+type FinishUpgradeResponse struct {
+	Upgrade
+	// Changed is 0 if the format version was already enabled, and otherwise 1.
+	Changed int `json:"changed"`
+}

@@ -1,0 +1,150 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/netutil"
+)
+
+// WaitingMail is the mail that waits for delivery on all nodes, whether it has been tried or not. It includes mail that is
+// being sent or is suspended, but not mail that is held or scheduled for later.
+type WaitingMail struct {
+	// Hops lists the next hops that have such mail, those with the most first. LeftOut is the number omitted.
+	Hops    []HopBacklog `json:"next_hops"`
+	LeftOut int          `json:"left_out,omitempty"`
+	// Suspensions lists the suspensions that stop mail. SuspendedDue counts the due messages that are not sent for
+	// that reason.
+	Suspensions  []SuspensionBacklog `json:"suspensions,omitempty"`
+	SuspendedDue uint64              `json:"suspended_due,omitempty"`
+	// AsOf is when the mail was counted, which may be a while ago for a very large queue.
+	AsOf *Time `json:"as_of,omitempty"`
+	// Missing lists the shards that did not respond, and why. All counts are then lower bounds.
+	Missing []string `json:"missing,omitempty"`
+	// Unlocated counts the recipients whose MX hosts are not known yet. The counts of MX hosts are then lower bounds.
+	Unlocated uint64 `json:"unlocated,omitempty"`
+	// Unrouted counts the recipients whose routing has failed. The counts of all next hops are then lower bounds.
+	Unrouted uint64 `json:"unrouted,omitempty"`
+}
+
+// HopBacklog is the mail that waits for one next hop. Mail that any of several upstreams may take counts for each.
+type HopBacklog struct {
+	// Key is the start of the keys of its destinations: the hosts, the transport and the TLS mode.
+	Key        string `json:"key"`
+	Messages   uint64 `json:"messages"`
+	Recipients uint64 `json:"recipients"`
+	// Oldest is when the oldest message was accepted.
+	Oldest Time `json:"oldest"`
+	// Domain is the recipients' domain if they all have the same.
+	Domain string `json:"domain,omitempty"`
+	// Configured means that a router or an operator has named the hosts.
+	Configured bool `json:"configured,omitempty"`
+	// Blocked means that the next hop is suspended, and that some of its mail has no other one.
+	Blocked bool `json:"blocked,omitempty"`
+}
+
+// SuspensionBacklog counts the messages that a suspension stops.
+type SuspensionBacklog struct {
+	Subject  string `json:"subject"`
+	Name     string `json:"name"`
+	Messages uint64 `json:"messages"`
+}
+
+// WaitingCount is a number of waiting messages.
+type WaitingCount struct {
+	Messages uint64
+	// AtLeast means that there may be more.
+	AtLeast bool
+}
+
+// MayHaveMail reports whether any mail may be waiting.
+func (a WaitingCount) MayHaveMail() bool { return a.Messages > 0 || a.AtLeast }
+
+// String returns a clause such as "at least 2 messages wait".
+func (a WaitingCount) String() string {
+	text := fmt.Sprintf("%d messages wait", a.Messages)
+	switch {
+	case a.Messages == 0 && a.AtLeast:
+		return "the amount of waiting mail is unknown"
+	case a.Messages == 0:
+		return "no messages wait"
+	case a.Messages == 1:
+		text = "1 message waits"
+	}
+	if a.AtLeast {
+		return "at least " + text
+	}
+	return text
+}
+
+// Hop returns the entry for the next hop of a destination, which is zero if there is none. w may be nil.
+func (w *WaitingMail) Hop(key string) HopBacklog {
+	if w != nil {
+		key = netutil.NextHopKey(key)
+		if i := slices.IndexFunc(w.Hops, func(h HopBacklog) bool { return h.Key == key }); i >= 0 {
+			return w.Hops[i]
+		}
+	}
+	return HopBacklog{}
+}
+
+// ForHop returns how much mail waits for the next hop of a destination. w may be nil.
+func (w *WaitingMail) ForHop(key string) WaitingCount {
+	if w == nil {
+		return WaitingCount{AtLeast: true}
+	}
+	h := w.Hop(key)
+	omitted := h.Key == "" && w.LeftOut > 0
+	return WaitingCount{Messages: h.Messages, AtLeast: len(w.Missing) > 0 || omitted || w.Unrouted > 0 || (w.Unlocated > 0 && !h.Configured)}
+}
+
+// ForSuspension returns how much mail a suspension stops. w may be nil.
+func (w *WaitingMail) ForSuspension(o SiteSuspension) WaitingCount {
+	if w == nil {
+		return WaitingCount{AtLeast: true}
+	}
+	countedBefore := w.AsOf != nil && w.AsOf.Before(o.At.Time)
+	a := WaitingCount{AtLeast: len(w.Missing) > 0 || countedBefore}
+	if o.Subject == "site" {
+		configured := slices.ContainsFunc(w.Hops, func(h HopBacklog) bool { return h.Configured && netutil.NextHopMatches(h.Key, o.Name) })
+		a.AtLeast = a.AtLeast || w.Unrouted > 0 || (w.Unlocated > 0 && !configured)
+	}
+	for _, s := range w.Suspensions {
+		if s.Subject == o.Subject && strings.EqualFold(s.Name, o.Name) {
+			a.Messages += s.Messages
+		}
+	}
+	return a
+}
+
+// maxCountAge is the age from which the commands say when the waiting mail was counted.
+const maxCountAge = 15 * time.Second
+
+// AgeNote says when the mail was counted, or returns "" if that was shortly before now. w may be nil.
+func (w *WaitingMail) AgeNote(now time.Time) string {
+	if w == nil || w.AsOf == nil || now.Sub(w.AsOf.Time) < maxCountAge {
+		return ""
+	}
+	return "the waiting mail was counted at " + w.AsOf.UTC().Format(time.RFC3339)
+}
+
+// WithWaitingHops returns the destinations, followed by one for each next hop in w that has mail, but that no node has
+// used since it started. w may be nil.
+func WithWaitingHops(sites []Site, w *WaitingMail) []Site {
+	if w == nil {
+		return sites
+	}
+	known := map[string]bool{}
+	for i := range sites {
+		known[netutil.NextHopKey(sites[i].Key)] = true
+	}
+	sites = slices.Clip(sites)
+	for _, h := range w.Hops {
+		if !known[h.Key] {
+			sites = append(sites, Site{Key: h.Key, Hosts: []string{}, MailSuspended: h.Blocked, Recent: &SiteOutcomes{Configured: h.Configured}})
+		}
+	}
+	return sites
+}

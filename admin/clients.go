@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/admin/stats"
+	"quorumta/queue/event"
+	"quorumta/queue/query"
+)
+
+const (
+	// The default and the maximum of ClientsRequest.MaxSenders.
+	defaultMaxSenders = 100
+	maxSendersLimit   = 10_000
+	// After every scanBatch messages, a scan of the history pauses for scanPause if the commit latency exceeds it.
+	scanBatch = 1000
+	scanPause = 200 * time.Millisecond
+)
+
+// SetNameResolver sets the function that looks up the names of clients. Call it before Serve.
+func (s *Server) SetNameResolver(resolve stats.NameResolver) { s.resolveName = resolve }
+
+// listClients summarizes the history of the caller's scope by client.
+func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.ClientList, error) {
+	selected, err := stats.NewClientSelection(q.Listeners, q.Networks)
+	if err != nil {
+		return nil, invalidArgumentf("%v", err)
+	}
+	if q.MaxSenders < 0 || q.MaxSenders > maxSendersLimit {
+		return nil, invalidArgumentf("the maximum number of senders must be between 1 and %d", maxSendersLimit)
+	}
+	now, historyBegins := time.Now(), s.queue.HistoryBegins()
+	out := &api.ClientList{Until: api.Time{Time: now}, RetentionSeconds: int64(now.Sub(historyBegins).Round(time.Minute) / time.Second)}
+	if scope := s.scope(ctx); scope != nil {
+		out.Applications = scope.Apps
+	}
+	var span query.Span
+	if q.Since != nil && q.Since.Unix() > 0 {
+		span.From = query.FirstID(q.Since.Time)
+	}
+	tally := stats.NewClientTally(cmp.Or(q.MaxSenders, defaultMaxSenders))
+	if out.Missing, err = s.tallyHistory(ctx, span, &selected, tally); err != nil {
+		return nil, err
+	}
+	out.Clients = tally.Clients()
+	for i := range out.Clients {
+		c := &out.Clients[i]
+		if out.Messages += c.Messages; out.Since == nil || c.First.Before(out.Since.Time) {
+			out.Since = new(c.First)
+		}
+	}
+	// The history expires in whole days. A message that was queued for long outlives the other mail of its time.
+	if complete := historyBegins.Truncate(24 * time.Hour); out.Since != nil && out.Since.Before(complete) {
+		out.Since.Time = complete
+	}
+	if s.resolveName != nil {
+		out.FailedLookups = stats.ResolveClientNames(ctx, out.Clients, s.resolveName)
+	}
+	return out, nil
+}
+
+// tallyHistory adds the selected messages of a span to tally, and returns the reasons why some may be missing.
+func (s *Server) tallyHistory(ctx context.Context, span query.Span, selected *stats.ClientSelection, tally *stats.ClientTally) (missing []string, err error) {
+	scope, scanned := s.scope(ctx), 0
+	stale, err := s.queue.Histories(ctx, span, func(h *query.History) error {
+		if scanned++; scanned%scanBatch == 0 && s.queue.Strain() > scanPause {
+			select {
+			case <-time.After(scanPause):
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		a, at := h.Accepted(), h.Records[0].At
+		if !stats.IsSubmitted(a) || !selected.Has(&a.Client) || scope != nil && !scope.Has(a.Owner().String()) {
+			return nil
+		}
+		if tally.Full() {
+			missing = append(missing, "there are too many clients and senders, so it omits the mail after "+
+				at.UTC().Format(time.RFC3339)+"; select a listener, a network or a shorter period")
+			return query.ErrStopScan
+		}
+		if visible := s.view(ctx, h.Records[:1], nil).History; len(visible) > 0 {
+			tally.Add(visible[0].Event.(*event.Accepted), at)
+		}
+		return nil
+	})
+	if len(stale) > 0 {
+		missing = append(missing, "it may lack the most recent mail, because no leader is reachable for shards "+strings.Trim(fmt.Sprint(stale), "[]"))
+	}
+	return missing, err
+}

@@ -1,0 +1,251 @@
+package admin
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/mail"
+	"quorumta/mail/header"
+	"quorumta/queue/event"
+	"quorumta/queue/query"
+	"quorumta/queue/state"
+)
+
+// phaseNames holds the API name of each state.Phase.
+var phaseNames = []string{"pending", "in_flight", "delivered", "failed", "expired", "removed", "bounced", "expanded", "held"}
+
+// enumName returns names[v], or v in decimal if it is out of range.
+func enumName[T ~uint8](names []string, v T) string {
+	if int(v) < len(names) {
+		return names[v]
+	}
+	return fmt.Sprint(v)
+}
+
+// toAPIMessage converts a queued message to its API form, with its state as of now.
+func toAPIMessage(m *state.Message, now time.Time) api.Message {
+	out := api.Message{
+		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: query.State(m, now), From: m.Accepted.Envelope.From.String(),
+		Size: m.Accepted.Size, HeaderID: m.Accepted.HeaderID, Subject: header.DecodeWords(m.Accepted.Subject),
+		Client: m.Accepted.Client.IP, Cause: m.Accepted.Cause, Owner: m.Accepted.Owner().String(),
+		Held: m.Held, HeldBy: m.HeldBy, HeldReason: m.HeldWhy, Restored: m.Suspended, Attempts: m.Attempts,
+		Recipients: make([]api.Recipient, 0, len(m.Recipients)),
+	}
+	for i, r := range m.Recipients {
+		one := api.Recipient{
+			Address: r.Address.String(), State: enumName(phaseNames, r.Phase), Due: optionalTime(r.Due),
+			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), InDoubtAttempts: r.Doubts,
+			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.Warned,
+			ReroutedTo: m.HostsOf(uint32(i)),
+		}
+		if r.Hold != nil {
+			one.HeldBy, one.HeldReason = cmp.Or(r.Hold.By, "quorumta"), r.Hold.Why
+		}
+		for _, t := range m.PolicyActions(uint32(i)) {
+			one.PolicyActions = append(one.PolicyActions, toAPIPolicyAction(&m.Accepted, t))
+		}
+		out.Recipients = append(out.Recipients, one)
+	}
+	return out
+}
+
+// optionalTime converts t to its API form, or returns nil if it is zero.
+func optionalTime(t time.Time) *api.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return &api.Time{Time: t}
+}
+
+// formatReply formats an SMTP reply, or returns only its text if it has no code.
+func formatReply(r mail.Reply) string {
+	if r.Code == 0 {
+		return r.Text
+	}
+	return r.String()
+}
+
+// toAPIEvents converts a record to one API event, or to one per recipient that it concerns. to lists the
+// message's recipients by index.
+func toAPIEvents(r state.Record, to []string) []api.Event {
+	base := api.Event{Event: r.Event.Kind().String(), At: api.Time{Time: r.At}, ID: r.ID, Term: r.Term}
+	switch e := r.Event.(type) {
+	case *event.Accepted:
+		base.ID = e.ID
+		base.Node = e.Submitter.Node
+		base.Acceptance = acceptanceDetails(e)
+		base.By, base.Reason = e.Resent.By, e.Resent.Why
+		base.Due = optionalTime(e.Due)
+	case *event.Claimed:
+		base.Node, base.Attempt = e.By.Node, e.Number
+		if d := e.Delegation; d.Helper != "" {
+			base.Helper = d.Helper
+			base.Reason = e.By.Node + " cannot deliver (" + d.Reason + ")"
+		}
+		return eventPerRecipient(base, e.Recipients, to)
+	case *event.Returned:
+		base.Attempt, base.Reason, base.Due = e.Number, e.Why, optionalTime(e.Due)
+		return eventPerRecipient(base, e.Recipients, to)
+	case *event.InDoubt:
+		base.Node, base.Attempt, base.Term, base.Due = e.By.Node, e.Number, e.Term, optionalTime(e.Due)
+		if e.Recalled {
+			base.Term, base.Reason = r.Term, "the commit could not be confirmed in time, so the message may have been submitted again"
+		}
+		return eventPerRecipient(base, e.Recipients, to)
+	case *event.Delivered:
+		base = withAttempt(base, e.Attempt, event.ErrorNone)
+		if base.DKIM = e.DKIM; e.DKIM == event.Unsigned {
+			base.DKIM = api.Unsigned
+		}
+		return eventPerRecipient(base, e.Recipients, to)
+	case *event.Deferred:
+		base.Due = optionalTime(e.Due)
+		return eventPerRecipient(withAttempt(base, e.Attempt, e.Error), e.Recipients, to)
+	case *event.Failed:
+		return eventPerRecipient(withAttempt(base, e.Attempt, e.Error), e.Recipients, to)
+	case *event.Expired:
+		return eventPerRecipient(withAttempt(base, e.Attempt, e.Error), e.Recipients, to)
+	case *event.Warned:
+		return eventPerRecipient(base, e.Recipients, to)
+	case *event.Edited:
+		base.By, base.Reason = e.By, e.Why
+		if e.Removal {
+			base.Event = event.KindRemoved.String()
+		}
+		return editEvents(base, e, to)
+	case *event.BounceReceived:
+		base.Recipient = recipientAddress(to, e.Recipient)
+		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, Reply: formatReply(e.Reply), Status: e.Reply.Enhanced, FinalRecipient: e.Final}
+	case *event.ComplaintReceived:
+		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, FeedbackType: e.Type}
+		if len(e.Recipients) > 0 {
+			return eventPerRecipient(base, e.Recipients, to)
+		}
+	default:
+		base = operatorEvent(base, r.Event, to)
+		if recipients := event.ActionRecipients(r.Event); len(recipients) > 0 {
+			return eventPerRecipient(base, recipients, to)
+		}
+	}
+	return []api.Event{base}
+}
+
+// operatorEvent returns base with the details of an operator action or alias expansion filled in.
+func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
+	switch e := e.(type) {
+	case *event.Held:
+		base.By, base.Reason = e.By, e.Why
+	case *event.Released:
+		base.By, base.Reason = e.By, e.Why
+	case *event.Resumed:
+		base.By, base.Reason = e.By, e.Why
+	case *event.EntrySet:
+		base.By, base.Reason, base.Entry = e.By, e.Why, &api.SharedEntry{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
+	case *event.EntryDeleted:
+		base.By, base.Reason, base.Entry = e.By, e.Why, &api.SharedEntry{Key: e.Key}
+	case *event.Retried:
+		base.By, base.Due = e.By, optionalTime(e.Due)
+	case *event.Removed:
+		base.By, base.Reason = e.By, e.Why
+	case *event.Bounced:
+		base.By, base.Reason = e.By, e.Why
+	case *event.Dismissed:
+		base.By, base.Reason = e.By, e.Why
+	case *event.Resent:
+		base.By, base.Reason, base.ResentAs = e.By, e.Why, e.As
+	case *event.Rerouted:
+		base.By, base.Reason, base.Hosts = e.By, e.Why, e.Hosts
+	case *event.Expanded:
+		base.Recipient = recipientAddress(to, e.Recipient)
+		base.AttemptDetails = &api.AttemptDetails{Router: e.Router}
+		for _, r := range e.Into {
+			base.Into = append(base.Into, childName(r))
+		}
+	}
+	return base
+}
+
+// childName returns the address of a recipient that results from alias expansion, or the command or file that
+// the alias names.
+func childName(c event.Child) string {
+	if c.Item != "" {
+		return c.Item
+	}
+	return c.Address.String()
+}
+
+// eventPerRecipient returns a copy of base for each of the recipient indexes.
+func eventPerRecipient(base api.Event, recipients []uint32, to []string) []api.Event {
+	out := make([]api.Event, 0, len(recipients))
+	for _, n := range recipients {
+		e := base
+		e.Recipient = recipientAddress(to, n)
+		out = append(out, e)
+	}
+	return out
+}
+
+// recipientAddress returns to[n], or "#n" if the index is out of range.
+func recipientAddress(to []string, n uint32) string {
+	if int(n) < len(to) {
+		return to[n]
+	}
+	return fmt.Sprintf("#%d", n)
+}
+
+// withAttempt returns base with the details of a delivery attempt filled in.
+func withAttempt(base api.Event, a event.Attempt, kind event.ErrorKind) api.Event {
+	base.Node, base.Attempt = a.Node, a.Number
+	base.AttemptDetails = &api.AttemptDetails{
+		Router: a.Router, Transport: a.Transport, Host: a.Host, IP: a.IP, TLS: a.TLS,
+		Reply: formatReply(a.Reply), DurationMS: a.Took.Milliseconds(), Error: kind.String(),
+	}
+	return base
+}
+
+// formatDigest formats a content digest in hexadecimal, with the prefix "blake3:" if it is a BLAKE3 digest.
+// It returns "" for an encrypted message, whose digest would confirm a guess about its content.
+func formatDigest(a *event.Accepted) string {
+	if a.Encrypted() {
+		return ""
+	}
+	d := a.Digest
+	text := hex.EncodeToString(d.Sum[:])
+	if d.By == event.BLAKE3 {
+		return "blake3:" + text
+	}
+	return text
+}
+
+// acceptanceDetails converts an Accepted event to its API form.
+func acceptanceDetails(e *event.Accepted) *api.Acceptance {
+	b := &api.Acceptance{
+		From: e.Envelope.From.String(), To: envelopeRecipients(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
+		Digest: formatDigest(e), HeaderID: e.HeaderID, Subject: header.DecodeWords(e.Subject),
+		Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login,
+		Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.Of, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
+		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
+		Omitted: toAPIOmitted(e.Omitted), MoreOmitted: int(e.MoreOmitted),
+	}
+	for _, edit := range e.Header {
+		b.Header = append(b.Header, edit.Lines()...)
+	}
+	b.PolicyActions = toAPIPolicyActions(e, b.To)
+	b.Owner, b.Application, b.Tags = e.Owner().String(), e.Application.Name, MessageTags(e)
+	if e.Trace.TraceID != [16]byte{} {
+		b.Trace = hex.EncodeToString(e.Trace.TraceID[:])
+	}
+	return b
+}
+
+// envelopeRecipients returns the recipient addresses of e as strings.
+func envelopeRecipients(e mail.Envelope) []string {
+	to := make([]string, 0, len(e.Recipients))
+	for _, r := range e.Recipients {
+		to = append(to, r.Address.String())
+	}
+	return to
+}

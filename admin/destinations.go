@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"maps"
+	"slices"
+
+	"quorumta/admin/api"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// allowedRecipients says where a message may be sent without a privilege.
+type allowedRecipients struct {
+	// accepted is nil if the history is empty.
+	accepted *event.Accepted
+	// cleared has an entry for every address that is or was a recipient. It is false if the address is quarantined.
+	cleared map[mail.Address]bool
+	// quarantined is set if any recipient is.
+	quarantined bool
+}
+
+// allowedRecipientsOf derives a message's destinations from its history. A recipient is quarantined from the moment that
+// a policy rule holds it until it is released. Dropping or bouncing it does not end that, or a resend or an edit could
+// take the place of the release.
+func allowedRecipientsOf(history []state.Record) *allowedRecipients {
+	d := &allowedRecipients{cleared: map[mail.Address]bool{}}
+	var addresses []mail.Address
+	held := map[uint32]bool{}
+	dropped := map[uint32]bool{}
+	add := func(a mail.Address, isHeld bool) {
+		held[uint32(len(addresses))] = isHeld
+		addresses = append(addresses, a)
+	}
+	for _, r := range history {
+		switch e := r.Event.(type) {
+		case *event.Accepted:
+			if e.ID != r.ID { // a DSN about the message
+				continue
+			}
+			d.accepted = e
+			for n, to := range e.Envelope.Recipients {
+				add(to.Address, slices.ContainsFunc(e.Treatments, func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(uint32(n)) }))
+			}
+		case *event.Expanded:
+			for i := range e.Into {
+				add(e.Into[i].Recipient.Address, false)
+			}
+		case *event.Edited:
+			for _, n := range e.Drop {
+				dropped[n] = true
+			}
+			for _, to := range e.Add {
+				add(to.Address, to.Instead > 0 && held[to.Instead-1])
+				if to.Instead > 0 {
+					dropped[to.Instead-1] = true
+				}
+			}
+		case *event.Released:
+			for _, n := range e.Recipients {
+				delete(held, n)
+			}
+			if !e.Own && len(e.Recipients) == 0 {
+				maps.DeleteFunc(held, func(n uint32, _ bool) bool { return !dropped[n] })
+			}
+		}
+	}
+	for n, a := range addresses {
+		d.cleared[a] = d.cleared[a] || !held[uint32(n)]
+		d.quarantined = d.quarantined || held[uint32(n)]
+	}
+	return d
+}
+
+// privilegesFor returns the privileges that are needed to send the message to an address.
+func (d *allowedRecipients) privilegesFor(a mail.Address) (needed []string) {
+	cleared, known := d.cleared[a]
+	if !known {
+		needed = append(needed, api.PrivilegeNewRecipients)
+	}
+	if d.quarantined && !cleared {
+		needed = append(needed, api.PrivilegeReleaseQuarantine)
+	}
+	return needed
+}

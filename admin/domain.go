@@ -1,0 +1,29 @@
+package admin
+
+import (
+	"context"
+
+	"quorumta/admin/api"
+)
+
+// Domains gives the server access to the check of DNS records. Both fields are required.
+type Domains struct {
+	// Parse validates a domain and returns the form that Check takes.
+	Parse func(text string) (string, error)
+	Check func(ctx context.Context, domain string) (*api.DomainReport, error)
+}
+
+// SetDomains enables the check of DNS records. Call it before Serve.
+func (s *Server) SetDomains(d Domains) { s.domains = d }
+
+// checkDomain checks the DNS records of a domain.
+func (s *Server) checkDomain(ctx context.Context, q *api.DomainRequest) (*api.DomainReport, error) {
+	if s.domains.Check == nil {
+		return nil, failedPreconditionf("this node cannot check domains")
+	}
+	domain, err := s.domains.Parse(q.Domain)
+	if err != nil {
+		return nil, invalidArgumentf("%v", err)
+	}
+	return s.domains.Check(ctx, domain)
+}

@@ -1,0 +1,371 @@
+package admin
+
+import (
+	"cmp"
+	"container/heap"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/internal/textutil"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/query"
+	"quorumta/queue/search"
+	"quorumta/queue/search/syntax"
+	"quorumta/queue/state"
+)
+
+const (
+	// maxClockSkew is the largest clock difference between nodes for which events are still sent in order.
+	maxClockSkew = 2 * time.Second
+	// readAheadHistories is the number of message histories that are sorted together, whatever the times in their IDs.
+	readAheadHistories = 32
+	// historyFetchSize is the number of histories that are fetched together by ID.
+	historyFetchSize = 256
+	// maxIDLead is how far the time in an ID may be ahead of the message's acceptance.
+	maxIDLead = time.Hour
+)
+
+// eventStream is the state of one event stream in chronological order.
+type eventStream struct {
+	server     *Server
+	request    *api.EventsRequest
+	recipients recipientCache
+	// senders caches envelope senders if the request filters by sender.
+	senders map[mail.MessageID]mail.Address
+	send    func(*api.Event) error
+	pending recordHeap
+	refused rejectionEvents
+	// sent holds the keys of the most recent history records that were sent, so that following does not repeat
+	// them.
+	sent map[string]bool
+	// started is when the stream started, and caughtUp when the history had been sent, plus skew.
+	started, caughtUp time.Time
+	pushed            int
+}
+
+// streamChronologically sends the events that match a request's time, recipient or sender filter in
+// chronological order, together with rejections. It then follows new events if requested.
+func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, req *api.EventsRequest, send func(*api.Event) error) error {
+	if req.Follow && req.Until != nil {
+		return invalidArgumentf("cannot follow events when an end time (\"until\") is set; omit one of the two")
+	}
+	if err := cmp.Or(checkFilter("sender", req.Sender, textutil.CheckLiteralName), checkFilter("recipient", req.Recipient, textutil.CheckLiteralName)); err != nil {
+		return err
+	}
+	c := &eventStream{
+		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, started: time.Now(),
+		recipients: recipientCache{server: s},
+	}
+	if c.refused = s.newRejectionEvents(ctx, req, send); req.Refused {
+		return c.refused.streamRejections(ctx, req.Follow)
+	}
+	var follow recordFollower
+	if req.Follow {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		follow.start(ctx, s)
+		defer follow.wait()
+		defer cancel()
+	}
+	if !req.Follow || req.Since != nil {
+		if err := c.sendHistory(ctx, id); err != nil {
+			return withConnectCode(err)
+		}
+	}
+	if !req.Follow {
+		return nil
+	}
+	c.caughtUp = time.Now().Add(maxClockSkew)
+	for {
+		records, err := follow.next(ctx)
+		if err != nil {
+			return withConnectCode(err)
+		}
+		if err := c.refused.sendNew(ctx); err != nil && ctx.Err() == nil {
+			return err
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		for _, r := range records {
+			if id != "" && r.ID != id {
+				continue
+			}
+			if err := c.sendRecord(ctx, r); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// sendHistory sends the matching events that are already recorded. If some shards did not respond, it sends
+// what it has and returns an error.
+func (s *eventStream) sendHistory(ctx context.Context, id mail.MessageID) error {
+	read := 0
+	missing, err := s.eachHistory(ctx, id, func(history []state.Record) error {
+		if read%readAheadHistories == 0 {
+			// IDs are in order of time, so no event still to be read is older than this one.
+			if err := s.sendBefore(ctx, history[0].ID.Time().Add(-maxClockSkew)); err != nil {
+				return err
+			}
+		}
+		read++
+		s.push(ctx, history)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.sendBefore(ctx, time.Time{}); err != nil {
+		return err
+	}
+	if err := s.refused.sendBefore(ctx, time.Time{}); err != nil {
+		return err
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("the event list is incomplete: %s", strings.Join(missing, "; "))
+	}
+	return nil
+}
+
+// eachHistory calls f with the history of the message id or, if that is "", of each message that may have matching
+// events, in ID order. It returns the reasons why any may be missing.
+func (s *eventStream) eachHistory(ctx context.Context, id mail.MessageID, f func([]state.Record) error) (missing []string, err error) {
+	switch {
+	case id != "":
+		_, history, err := s.server.queue.Show(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		return nil, f(history)
+	case s.request.Sender == "" && s.request.Recipient == "":
+		return s.scanHistories(ctx, f)
+	}
+	ids, missing, err := s.findMessages(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for batch := range slices.Chunk(ids, historyFetchSize) {
+		histories, err := s.server.queue.HistoriesOf(ctx, batch)
+		if err != nil {
+			return nil, err
+		}
+		for _, history := range histories {
+			if len(history) == 0 { // it has expired since the search
+				continue
+			}
+			if err := f(history); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return missing, nil
+}
+
+// scanHistories is eachHistory for a request that names no message and no address, for which a search would save
+// nothing.
+func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) error) (missing []string, err error) {
+	span := query.Span{Since: timeOrZero(s.request.Since)}
+	until := s.request.Until
+	if until != nil {
+		span.Before = query.FirstID(until.Add(maxIDLead))
+	}
+	scope := s.server.scope(ctx)
+	return s.server.queue.AvailableHistories(ctx, span, func(h *query.History) error {
+		accepted, last := h.Records[0].At, h.Records[len(h.Records)-1].At
+		if last.Before(span.Since) || (until != nil && !accepted.Before(until.Time)) || !search.InScope(scope, h.Accepted()) {
+			return nil
+		}
+		return f(h.Records)
+	})
+}
+
+// push adds the records of one message's history to the pending heap, unless the sender does not match. Each
+// record carries its recipients: the recipient cache is smaller than a large backlog and would have to fetch
+// each message again.
+func (s *eventStream) push(ctx context.Context, history []state.Record) {
+	history = s.server.view(ctx, history, nil).History
+	if len(history) == 0 || s.request.Sender != "" && !s.matchesSender(ctx, history[0]) {
+		return
+	}
+	to, all := historyRecipients(history[:1]), historyRecipients(history)
+	for _, r := range history {
+		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
+			to = all
+		}
+		s.pushed++
+		heap.Push(&s.pending, pendingRecord{r, to, s.pushed})
+	}
+}
+
+// findMessages returns the IDs of the messages that may have matching events, oldest first, and the reasons
+// why any may be missing.
+func (s *eventStream) findMessages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
+	q := addressQuery(s.request)
+	q.Scope = s.server.scope(ctx)
+	if s.request.Since != nil {
+		q.Touched = s.request.Since.Time
+	}
+	if s.request.Until != nil {
+		q.Terms = append(q.Terms, syntax.Term{Kind: syntax.Accepted, Until: s.request.Until.Time})
+	}
+	for cursor := ""; ; {
+		found, err := s.server.queue.Search(ctx, q, cursor, maxPageLimit)
+		if err != nil {
+			return nil, nil, err
+		}
+		for i := range found.Messages {
+			ids = append(ids, found.Messages[i].ID)
+		}
+		for _, reason := range found.Missing {
+			if !slices.Contains(missing, reason) {
+				missing = append(missing, reason)
+			}
+		}
+		if cursor = found.Cursor; cursor == "" || ctx.Err() != nil {
+			slices.Reverse(ids)
+			return ids, missing, ctx.Err()
+		}
+	}
+}
+
+// addressQuery builds a search query for the sender and recipient in an events request.
+func addressQuery(req *api.EventsRequest) (q syntax.Query) {
+	for kind, text := range map[syntax.Kind]string{syntax.To: req.Recipient, syntax.From: req.Sender} {
+		if text != "" {
+			q.Terms = append(q.Terms, syntax.Term{Kind: kind, Text: foldAddress(text)})
+		}
+	}
+	return q
+}
+
+// foldAddress normalizes an address or domain for comparison. It leaves the null sender "<>" unchanged.
+func foldAddress(text string) string {
+	if text == "<>" {
+		return text
+	}
+	return mail.Fold(text)
+}
+
+// sendBefore sends the pending records that are older than end, interleaved with rejections. A zero end sends
+// all of them.
+func (s *eventStream) sendBefore(ctx context.Context, end time.Time) error {
+	for len(s.pending) > 0 && (end.IsZero() || s.pending[0].At.Before(end)) {
+		r := heap.Pop(&s.pending).(pendingRecord)
+		if since := s.request.Since; since != nil && r.At.Before(since.Time) || s.request.Until != nil && !r.At.Before(s.request.Until.Time) {
+			continue
+		}
+		if err := s.refused.sendBefore(ctx, r.At); err != nil {
+			return err
+		}
+		if s.request.Follow && r.At.After(s.started.Add(-maxClockSkew)) {
+			s.sent[recordKey(r.Record)] = true
+		}
+		if err := s.sendEvents(ctx, r.Record, r.to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recordKey returns a string that identifies a record, for deduplication.
+func recordKey(r state.Record) string {
+	return fmt.Sprint(r.ID, r.At.UnixMilli(), r.Event.Kind(), r.Event)
+}
+
+// sendRecord sends the events of a new record if its message matches the sender filter, unless they have
+// been sent with the history.
+func (s *eventStream) sendRecord(ctx context.Context, r state.Record) error {
+	if s.request.Sender != "" && !s.matchesSender(ctx, r) {
+		return nil
+	}
+	visible, err := s.recipients.lookup(ctx, r)
+	if visible == nil || (r.At.Before(s.caughtUp) && s.sent[recordKey(visible.Record)]) {
+		return err
+	}
+	return s.sendEvents(ctx, visible.Record, visible.to)
+}
+
+// sendEvents sends the events of r that match the recipient filter. to lists the recipients of the message.
+func (s *eventStream) sendEvents(ctx context.Context, r state.Record, to []string) error {
+	for _, e := range visibleEvents(ctx, r, to) {
+		if s.request.Recipient != "" && !concernsRecipient(&e, to, mail.Fold(s.request.Recipient)) {
+			continue
+		}
+		if err := s.send(&e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// matchesSender reports whether the message of r matches the request's sender filter.
+func (s *eventStream) matchesSender(ctx context.Context, r state.Record) bool {
+	from, ok := s.senders[r.ID]
+	if !ok {
+		if len(s.senders) >= maxCachedMessages {
+			clear(s.senders)
+		}
+		history := []state.Record{r}
+		if _, accepted := r.Event.(*event.Accepted); !accepted {
+			_, history, _ = s.server.queue.Show(ctx, r.ID) // the sender is unknown if the history has expired
+		}
+		if len(history) > 0 {
+			if a, accepted := history[0].Event.(*event.Accepted); accepted {
+				from = a.Envelope.From
+				s.senders[r.ID] = from
+			}
+		}
+	}
+	return syntax.MatchesAddress(from, foldAddress(s.request.Sender))
+}
+
+// concernsRecipient reports whether e concerns a recipient that matches wanted, an address or a domain. An
+// event about the whole message concerns every recipient in to.
+func concernsRecipient(e *api.Event, to []string, wanted string) bool {
+	matches := func(address string) bool {
+		a, err := mail.ParseAddress(address)
+		return err == nil && syntax.MatchesAddress(a, wanted)
+	}
+	if e.Recipient != "" {
+		return matches(e.Recipient) || slices.ContainsFunc(e.Into, matches)
+	}
+	return slices.ContainsFunc(to, matches)
+}
+
+// pendingRecord is a record waiting to be sent, with the recipients of its message and a sequence number that
+// breaks ties.
+type pendingRecord struct {
+	state.Record
+	to []string
+	n  int
+}
+
+// recordHeap is a min-heap of records, ordered by time.
+type recordHeap []pendingRecord
+
+func (h recordHeap) Len() int { return len(h) }
+func (h recordHeap) Less(i, j int) bool {
+	if !h[i].At.Equal(h[j].At) {
+		return h[i].At.Before(h[j].At)
+	}
+	return h[i].n < h[j].n
+}
+func (h recordHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+
+// Push implements heap.Interface.
+func (h *recordHeap) Push(r any) { *h = append(*h, r.(pendingRecord)) }
+
+// Pop implements heap.Interface.
+func (h *recordHeap) Pop() any {
+	last := len(*h) - 1
+	r := (*h)[last]
+	(*h)[last] = pendingRecord{}
+	*h = (*h)[:last]
+	return r
+}

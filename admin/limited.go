@@ -1,0 +1,177 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"quorumta/admin/api"
+	"quorumta/admin/audit"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/leader"
+	"quorumta/queue/search/syntax"
+)
+
+// scopeKey is the context key of a limited caller's *syntax.Scope.
+type scopeKey struct{}
+
+// withScope returns a context that limits a request to the mail of some applications.
+func withScope(ctx context.Context, applications []string) context.Context {
+	return context.WithValue(ctx, scopeKey{}, &syntax.Scope{Apps: applications})
+}
+
+// permissionDeniedf formats an error with the code PermissionDenied.
+func permissionDeniedf(format string, args ...any) error {
+	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("permission denied: "+format, args...))
+}
+
+// owns reports whether a message exists and belongs to one of the caller's applications.
+func (s *Server) owns(ctx context.Context, id mail.MessageID) (bool, error) {
+	m, records, err := s.queue.Show(ctx, id)
+	switch {
+	case errors.Is(err, leader.ErrNotFound):
+		return false, nil
+	case err != nil:
+		return false, err
+	case m != nil:
+		return s.scope(ctx).Has(m.Accepted.Owner().String()) && !m.Accepted.IsOnlyCopies(), nil
+	}
+	for _, r := range records {
+		if a, ok := r.Event.(*event.Accepted); ok && a.ID == id {
+			return s.scope(ctx).Has(a.Owner().String()) && !a.IsOnlyCopies(), nil
+		}
+	}
+	return false, nil
+}
+
+// checkOwn returns an error unless the ID in a request is empty or names one of the caller's messages. The error
+// is the same for another application's message as for none.
+func (s *Server) checkOwn(ctx context.Context, typed mail.MessageID) error {
+	if typed == "" {
+		return nil
+	}
+	id, err := mail.ParseMessageID(string(typed))
+	if err != nil {
+		return invalidArgumentf("%q: %v", typed, err)
+	}
+	switch own, err := s.owns(ctx, id); {
+	case err != nil: // nothing has been attempted, so this must not count as an unknown outcome
+		return connect.NewError(connect.CodeUnavailable, errors.New(err.Error()))
+	case !own:
+		return fmt.Errorf("%s: %w", id, leader.ErrNotFound)
+	}
+	return nil
+}
+
+// requireOwnMessage wraps a procedure so that a request can name only one of the caller's messages. Without an ID, the
+// procedure must pass the scope to the queue.
+func requireOwnMessage[Q, A any](f unaryFunc[Q, A], id func(*Q) mail.MessageID) unaryFunc[Q, A] {
+	return func(s *Server, ctx context.Context, q *Q) (*A, error) {
+		if err := s.checkOwn(ctx, id(q)); err != nil {
+			return nil, err
+		}
+		return f(s, ctx, q)
+	}
+}
+
+// searchOwn is searchMessages for a limited caller.
+func (s *Server) searchOwn(ctx context.Context, q *api.SearchRequest) (out *api.Search, err error) {
+	if q.Cursor, err = s.cursors.unseal(q.Cursor); err != nil {
+		return nil, err
+	}
+	if out, err = s.searchMessages(ctx, q); err != nil {
+		return nil, err
+	}
+	if n := len(out.Messages); n == 0 || out.Cursor != string(out.Messages[n-1].ID) {
+		out.Cursor = s.cursors.seal(out.Cursor)
+	}
+	return out, nil
+}
+
+// listOwn is listMessages for a limited caller.
+func (s *Server) listOwn(ctx context.Context, q *api.ListRequest) (out *api.ListResponse, err error) {
+	if q.Cursor, err = s.cursors.unseal(q.Cursor); err != nil {
+		return nil, err
+	}
+	if out, err = s.listMessages(ctx, q); err != nil {
+		return nil, err
+	}
+	if n := len(out.Messages); n == 0 || out.Cursor != string(out.Messages[n-1].ID) {
+		out.Cursor = s.cursors.seal(out.Cursor)
+	}
+	for i := range out.Messages {
+		hideSharedReasons(&out.Messages[i])
+	}
+	return out, nil
+}
+
+// countOwn is countMessages for a limited caller.
+func (s *Server) countOwn(ctx context.Context, q *api.CountRequest) (*api.QueueTotals, error) {
+	out, err := s.countMessages(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	out.Suspended = nil // it lists the shards with restored mail of any application
+	return out, nil
+}
+
+// showOwn is showMessage for a limited caller. It omits routes, which describe the configuration and the state of
+// shared destinations.
+func (s *Server) showOwn(ctx context.Context, q *api.ShowRequest) (*api.ShowResponse, error) {
+	q.Routes = false
+	out, err := s.showMessage(ctx, q)
+	if err == nil && out.Message != nil {
+		hideSharedReasons(out.Message)
+	}
+	return out, err
+}
+
+// visibleWaitKinds lists the kinds of wait reasons whose text is about the waiting message alone.
+var visibleWaitKinds = []string{"release", "time", "date", "sweep", "connection"}
+
+// hideSharedReasons removes the text of the other wait reasons, which can quote a reply to another message, and that
+// of a hold by a rule whose name the caller cannot see.
+func hideSharedReasons(m *api.Message) {
+	isSecretHold := func(a api.PolicyAction) bool { return a.Hold && a.Rule == "" }
+	for i := range m.Recipients {
+		r := &m.Recipients[i]
+		if w := r.WaitReason; w != nil && (!slices.Contains(visibleWaitKinds, w.For) || slices.ContainsFunc(r.PolicyActions, isSecretHold)) {
+			w.Reason = ""
+		}
+	}
+}
+
+// auditOwn is auditList for a limited caller. It returns the records that cover nothing but the caller's mail:
+// those that name only the caller's messages, and bulk actions that were confined to the caller's applications.
+// Reads and logins are left out, and so are the numbers, which would reveal the activity of others.
+func (s *Server) auditOwn(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
+	owners := ownerCache{server: s}
+	out, err := s.findAuditRecords(ctx, q, []audit.Class{audit.Admin, audit.Mail, audit.Denied}, func(a *audit.Record) (bool, error) {
+		if len(a.Applications) > 0 {
+			return scopeIncludesAll(s.scope(ctx), a.Applications), nil
+		}
+		if len(a.Affected) == 0 || a.Count > len(a.Affected) {
+			return false, nil
+		}
+		for _, name := range a.Affected {
+			if own, err := owners.owns(ctx, mail.MessageID(name)); !own {
+				return false, err
+			}
+			if secret, err := s.mentionsCopy(ctx, mail.MessageID(name), a.Arguments); secret || err != nil {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i := range out.Records {
+		out.Records[i].Number, out.Records[i].Repeats = 0, 0
+	}
+	return out, nil
+}

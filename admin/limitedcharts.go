@@ -1,0 +1,46 @@
+package admin
+
+import (
+	"context"
+	"slices"
+
+	"quorumta/admin/api"
+	"quorumta/admin/stats"
+	"quorumta/mail"
+)
+
+// chartOwn is chart for a limited caller. It charts one of the caller's applications, or the sum of all.
+func (s *Server) chartOwn(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
+	applications := s.scope(ctx).Apps
+	if q.Of != "" || q.Name != "" {
+		kind, _ := stats.ParseKind(q.Of)
+		a, _ := mail.ParseApplication(q.Name) // an invalid name is not in the scope
+		if kind != stats.Owner || !slices.Contains(applications, a.String()) {
+			return nil, permissionDeniedf("you can chart only your own applications; name one of them, or omit the filter")
+		}
+		applications = []string{a.String()}
+	}
+	span, err := s.chartSpan(q.Last)
+	if err != nil {
+		return nil, err
+	}
+	var names []stats.Name
+	for _, a := range applications {
+		names = append(names, stats.NameOf(stats.Owner, a))
+	}
+	series, err := s.records.Stats.Sum(ctx, names, span)
+	if err != nil {
+		return nil, err
+	}
+	return toAPIChart(series, span), nil
+}
+
+// topOwn is top for a limited caller. Only the counts by application can be attributed to applications.
+func (s *Server) topOwn(ctx context.Context, q *api.TopRequest) (*api.TopResponse, error) {
+	if kind, _ := stats.ParseKind(q.By); kind != stats.Owner {
+		return nil, permissionDeniedf("with access to only some applications, you can group only by application; use --by application, or quorumta queue count --by sender for the senders of queued mail")
+	}
+	return s.rank(ctx, q, func(name string) bool {
+		return slices.ContainsFunc(s.scope(ctx).Apps, func(a string) bool { return stats.NameOf(stats.Owner, a).Text == name })
+	})
+}

@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"quorumta/admin/api"
+	"quorumta/mail"
+)
+
+// ownerCache caches which messages belong to the applications of a limited caller.
+type ownerCache struct {
+	server *Server
+	own    map[mail.MessageID]bool
+}
+
+// errOwnerUnknown replaces the error of a failed lookup, which names a message that may not be the caller's.
+var errOwnerUnknown = errors.New("cannot tell which messages belong to your applications, because a shard is not responding")
+
+// owns reports whether id, which need not be valid, names one of the caller's messages.
+func (c *ownerCache) owns(ctx context.Context, id mail.MessageID) (bool, error) {
+	if own, known := c.own[id]; known {
+		return own, nil
+	}
+	if _, err := mail.ParseMessageID(string(id)); err != nil {
+		return false, nil
+	}
+	own, err := c.server.owns(ctx, id)
+	if err != nil {
+		return false, connect.NewError(connect.CodeUnavailable, errOwnerUnknown)
+	}
+	c.put(id, own)
+	return own, nil
+}
+
+// put caches a result. It clears a full cache.
+func (c *ownerCache) put(id mail.MessageID, own bool) {
+	if c.own == nil || len(c.own) >= maxCachedMessages {
+		c.own = map[mail.MessageID]bool{}
+	}
+	c.own[id] = own
+}
+
+// ownsEvent reports whether an event is about one of the caller's messages.
+func (c *ownerCache) ownsEvent(ctx context.Context, e *api.Event) (bool, error) {
+	if e.Acceptance != nil {
+		c.put(e.ID, c.server.scope(ctx).Has(e.Acceptance.Owner))
+	}
+	return c.owns(ctx, e.ID)
+}
+
+// streamOwnEvents is streamEvents for a limited caller.
+func (s *Server) streamOwnEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.Event]) error {
+	if err := s.checkOwn(ctx, q.Msg.ID); err != nil {
+		return withConnectCode(err)
+	}
+	owners := ownerCache{server: s}
+	return s.sendEvents(ctx, q.Msg, func(e *api.Event) error {
+		if e.Rejection == nil { // rejections are searched within the scope
+			if own, err := owners.ownsEvent(ctx, e); !own {
+				return err
+			}
+		}
+		return out.Send(e)
+	})
+}
+
+// maxSkipTime is how long one request skips pages that have only other applications' events.
+const maxSkipTime = 10 * time.Second
+
+// eventPageOwn is eventPage for a limited caller.
+func (s *Server) eventPageOwn(ctx context.Context, q *api.EventPageRequest) (page *api.EventPage, err error) {
+	if q.Cursor, err = s.cursors.unseal(q.Cursor); err != nil {
+		return nil, err
+	}
+	owners, start := ownerCache{server: s}, time.Now()
+	deadline := start.Add(min(time.Duration(q.WaitSeconds)*time.Second, maxEventWait))
+	for {
+		if page, err = s.eventPage(ctx, q); err != nil {
+			return nil, err
+		}
+		all := page.Events
+		page.Events = []api.NumberedEvent{}
+		for i := range all {
+			own, err := owners.ownsEvent(ctx, &all[i].Event)
+			if err != nil {
+				return nil, err
+			}
+			if own {
+				page.Events = append(page.Events, all[i])
+			}
+		}
+		skipping := page.More && page.Cursor != q.Cursor && time.Since(start) < maxSkipTime
+		if len(page.Events)+len(page.Missing) > 0 || !skipping && !time.Now().Before(deadline) {
+			page.Cursor = s.cursors.seal(page.Cursor)
+			return page, nil
+		}
+		q.Cursor, q.WaitSeconds = page.Cursor, int((max(time.Until(deadline), 0)+time.Second-1)/time.Second)
+	}
+}

@@ -1,0 +1,268 @@
+package mailimport
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster/store"
+	"quorumta/cluster/store/filesystem"
+	"quorumta/cluster/store/raftlog"
+	"quorumta/cluster/store/statedb"
+	"quorumta/internal/errutil"
+	"quorumta/queue/fallback"
+)
+
+// MERGED(datadir) reads the Raft logs and states in a data directory that no node is using.
+//
+// It never writes to the directory, and ignores the node's identity and damage records. Unlike package store,
+// it continues after damage: it returns whatever has a valid checksum, and lists the rest in Dir.Problems.
+
+const (
+	// cacheBytes sizes the caches, and maxOpenFiles limits the descriptors, of each part of the store.
+	cacheBytes   = 16 << 20
+	maxOpenFiles = 100
+	// maxProblems limits the list of problems, since one damaged file can make many reads fail.
+	maxProblems = 20
+)
+
+// dataDir is an open data directory. Its methods are safe for concurrent use, except Close.
+type dataDir struct {
+	path string
+	// log and state are nil if they cannot be opened.
+	log, state *pebble.DB
+	rows       *statedb.Rows
+	// inWAL holds each shard's range of entries in the WALs, which damage to a table cannot hide.
+	inWAL map[uint16]indexRange
+
+	mu       sync.Mutex // guards problems
+	problems []string
+}
+
+// indexRange is an inclusive range of log indexes. The zero value is empty.
+type indexRange struct{ first, last uint64 }
+
+// with returns the smallest span that also includes index.
+func (s indexRange) with(index uint64) indexRange {
+	if s.first == 0 {
+		return indexRange{index, index}
+	}
+	return indexRange{min(s.first, index), max(s.last, index)}
+}
+
+// isDataDir reports whether path contains at least one of a node's databases.
+func isDataDir(path string) bool {
+	return slices.ContainsFunc([]string{"log", "state"}, func(name string) bool {
+		info, err := os.Stat(filepath.Join(path, name))
+		return err == nil && info.IsDir() || errors.Is(err, fs.ErrPermission)
+	})
+}
+
+// errDataDirInUse means that a node is running on the directory.
+var errDataDirInUse = errors.New("the data directory is in use")
+
+// openDataDir opens a data directory. It fails if a node is using it, or if neither database can be read and there is no
+// mail in the fallback queue.
+func openDataDir(path string) (*dataDir, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // do not wait for the owner
+	if err := store.AwaitOwner(ctx, path, slog.New(slog.DiscardHandler)); err != nil {
+		return nil, errutil.Mark(err, errDataDirInUse)
+	}
+	d := &dataDir{path: path, inWAL: map[uint16]indexRange{}}
+	var logErr, stateErr error
+	d.log, logErr = d.openDatabase("log", 0)
+	d.state, stateErr = d.openDatabase("state", 1)
+	if logErr != nil && stateErr != nil && !hasFallbackMail(path) {
+		return nil, errors.Join(logErr, stateErr)
+	}
+	d.report(errors.Join(logErr, stateErr))
+	d.openRows()
+	return d, nil
+}
+
+// openRows sets d.rows from whatever is readable of the state database and the bulk files, and reports the rest.
+func (d *dataDir) openRows() {
+	files, err := statedb.OpenFiles(vfs.Default, filepath.Join(d.path, "bulk"), cacheBytes, maxOpenFiles)
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) { // older versions have no bulk files
+			d.report(err)
+		}
+		files = new(statedb.Files)
+	}
+	d.rows = &statedb.Rows{DB: d.state, Files: files}
+	if d.state == nil {
+		return
+	}
+	// A state that has never been flushed has no tag yet, and cannot be given one here.
+	if r, err := statedb.Open(d.state, files); err == nil {
+		d.rows = r
+	} else if !errors.Is(err, pebble.ErrReadOnly) {
+		d.report(err)
+	}
+}
+
+// openDatabase opens a database read-only. slot is the number of the mark that has its MANIFEST's length.
+func (d *dataDir) openDatabase(name string, slot uint16) (db *pebble.DB, err error) {
+	dir := filepath.Join(d.path, name)
+	defer func() {
+		if p := recover(); p != nil {
+			db, err = nil, fmt.Errorf("%v", p)
+		}
+		if err != nil {
+			err = fmt.Errorf("cannot open %s: %w", dir, err)
+		}
+	}()
+	o := &pebble.Options{
+		ReadOnly: true, DisableConsistencyCheck: true, CacheSize: cacheBytes, MaxOpenFiles: maxOpenFiles, Logger: quietLogger{},
+		FS:            sourceFS{FS: vfs.Default, damaged: d.report, written: d.noteWALKey},
+		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the reader gets an error
+	}
+	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+	if db, err = pebble.Open(dir, o); err == nil {
+		// Pebble takes a damaged record for the end of the MANIFEST. The WALs are checked as they are read.
+		d.report(filesystem.Check(vfs.Default, dir, filesystem.Known{Manifest: d.manifestLength(slot), WAL: 1<<64 - 1}))
+	}
+	return db, err
+}
+
+// manifestLength returns the recorded length of a MANIFEST, or zero if that is unknown. It opens a copy of the
+// mark file, because opening may write.
+func (d *dataDir) manifestLength(slot uint16) (l filesystem.Length) {
+	memory := vfs.NewMem()
+	if vfs.CopyAcrossFS(vfs.Default, filepath.Join(d.path, "marks", "files"), memory, "marks") != nil {
+		return l
+	}
+	f, err := raftlog.OpenMarkFile(raftlog.MarkFileOptions{FS: memory, Path: "marks", Log: slog.New(slog.DiscardHandler), Fail: func(err error) error { return err }})
+	if err != nil {
+		return l
+	}
+	defer func() { _ = f.Close() }()
+	if m, err := f.Shard(slot, false); err == nil {
+		number, length := m.Value()
+		l = filesystem.Length{Number: number, Bytes: int64(length)}
+	}
+	return l
+}
+
+// hasFallbackMail reports whether the fallback queue in a data directory may hold mail.
+func hasFallbackMail(path string) bool {
+	files, err := fallback.Paths(vfs.Default, path)
+	return len(files) > 0 || err != nil
+}
+
+// Shard returns a shard, which is empty if the directory has no replica of it.
+func (d *dataDir) Shard(id uint16) *storedShard { return &storedShard{d, id} }
+
+// noteWALKey records a key that was found in a WAL.
+func (d *dataDir) noteWALKey(key []byte) {
+	if shard, index, ok := raftlog.ParseEntryKey(key); ok {
+		d.inWAL[shard] = d.inWAL[shard].with(index)
+	}
+}
+
+// report adds an error, unless it is nil, to the problems.
+func (d *dataDir) report(err error) {
+	if err == nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if text := err.Error(); len(d.problems) < maxProblems && !slices.Contains(d.problems, text) {
+		d.problems = append(d.problems, text)
+	}
+}
+
+// Problems describes the first data that could not be read. Messages in it may be neither found nor reported.
+func (d *dataDir) Problems() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.problems)
+}
+
+// Shards returns the directory's replicas of mail shards, in order. For a replica that was set aside, it returns
+// only that one.
+func (d *dataDir) Shards() (all []*storedShard) {
+	text, _ := os.ReadFile(filepath.Join(d.path, store.AsideShardFile))
+	if id, err := strconv.ParseUint(string(bytes.TrimSpace(text)), 10, 16); err == nil {
+		return []*storedShard{{d, uint16(id)}}
+	}
+	ids := slices.Collect(maps.Keys(d.inWAL))
+	for _, db := range []*pebble.DB{d.log, d.state} {
+		if db != nil {
+			ids = append(ids, d.shardsIn(db)...)
+		}
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		if id != 0 { // the control group
+			all = append(all, &storedShard{d, id})
+		}
+	}
+	return all
+}
+
+// shardsIn returns the shards that have keys in a database. If damage keeps it from listing them, it probes each
+// shard that a message ID can name.
+func (d *dataDir) shardsIn(db *pebble.DB) (ids []uint16) {
+	err := statedb.Shards(db, func(id uint16) error {
+		ids = append(ids, id)
+		return nil
+	})
+	if err == nil {
+		return ids
+	}
+	d.report(err)
+	for id := range uint16(1 << 12) {
+		from, to := statedb.Span(id)
+		it, err := db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+		if err != nil {
+			continue
+		}
+		if it.First() || it.Last() {
+			ids = append(ids, id)
+		}
+		_ = it.Close() // the damage has been reported
+	}
+	return ids
+}
+
+// Close closes the directory.
+func (d *dataDir) Close() {
+	defer func() { _ = recover() }() // after a failed read, Pebble may think that a reader is still open
+	// Nothing was written, so errors do not matter.
+	_ = d.rows.Files.Close()
+	for _, db := range []*pebble.DB{d.log, d.state} {
+		if db != nil {
+			_ = db.Close()
+		}
+	}
+}
+
+// quietLogger discards Pebble's log.
+type quietLogger struct{}
+
+// Infof implements pebble.Logger.
+func (quietLogger) Infof(string, ...any) {}
+
+// Errorf implements pebble.Logger.
+func (quietLogger) Errorf(string, ...any) {}
+
+// Fatalf implements pebble.Logger.
+func (quietLogger) Fatalf(format string, args ...any) {
+	panic(strings.TrimSpace(fmt.Sprintf(format, args...)))
+}

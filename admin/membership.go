@@ -1,0 +1,198 @@
+package admin
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"quorumta/admin/api"
+)
+
+// The default validity period of all tokens, and the maximum for join tokens.
+const (
+	defaultTokenLifetime = 24 * time.Hour
+	maxTokenLifetime     = 30 * 24 * time.Hour
+)
+
+// createJoinToken generates a token that lets one node join the cluster.
+func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api.TokenResponse, error) {
+	lifetime := time.Duration(q.LifetimeSeconds) * time.Second
+	switch {
+	case q.LifetimeSeconds == 0:
+		lifetime = defaultTokenLifetime
+	case q.LifetimeSeconds < 0 || lifetime > maxTokenLifetime:
+		return nil, invalidArgumentf("the token's validity period must be between 1s and %v", maxTokenLifetime)
+	}
+	ca := s.ca
+	if all := s.node.Authorities(); len(all) > 0 {
+		ca = sha256.Sum256(all[0])
+	}
+	if ca == ([32]byte{}) {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("cannot create a token because this node does not have the cluster's CA certificate; send the request to another node"))
+	}
+	expires := s.node.Now().Add(lifetime)
+	secret, err := s.node.NewToken(ctx, lifetime)
+	if err != nil {
+		return nil, fmt.Errorf("cannot create a token: %w", err)
+	}
+	t := api.JoinToken{CA: ca}
+	if copy(t.Secret[:], secret) != len(t.Secret) {
+		return nil, fmt.Errorf("cannot create a token: internal error: the generated secret has an unexpected length (%d bytes)", len(secret))
+	}
+	noSigner := s.authority.Signers != nil && len(s.authority.Signers(ctx)) == 0
+	return &api.TokenResponse{Token: t.String(), Expires: api.Time{Time: expires}, NoSigner: noSigner}, nil
+}
+
+// removeMember starts the removal of a member. A live node remains a member until it has finished its
+// sessions, so the removal causes no client to be rejected.
+func (s *Server) removeMember(ctx context.Context, q *api.RemoveRequest) (*api.Result, error) {
+	if q.Ensure {
+		if err := s.syncMap(ctx); err != nil {
+			return nil, err
+		}
+	}
+	member, listed := s.node.Map().Member(q.Node)
+	if q.Ensure && !listed {
+		return api.UnchangedResult("not a member of the cluster"), nil
+	}
+	if err := s.checkMember(q.Node); err != nil {
+		return nil, err
+	}
+	if err := s.node.Remove(ctx, q.Node, q.Force); err != nil {
+		return nil, err
+	}
+	if member.Leaving {
+		return api.UnchangedResult("already leaving"), nil
+	}
+	return api.ChangedResult(1), nil
+}
+
+// setShards sets the number of shards that accept new mail.
+func (s *Server) setShards(ctx context.Context, q *api.ShardsRequest) (*api.Result, error) {
+	unchanged := s.hasCurrentMap(ctx) && s.node.Map().WantShards == q.Count
+	if err := s.node.SetShards(ctx, q.Count); err != nil {
+		return nil, fmt.Errorf("cannot set the number of shards: %w", err)
+	}
+	done := api.ChangedResult(1)
+	if unchanged {
+		done = api.UnchangedResult("already set to this number")
+	}
+	done.Count = q.Count
+	return done, nil
+}
+
+// upgradeStatus returns the cluster's format version and the version that each member supports.
+func (s *Server) upgradeStatus(context.Context, *struct{}) (*api.Upgrade, error) {
+	m := s.node.Map()
+	out := &api.Upgrade{Level: m.Level, Members: []api.MemberVersion{}}
+	for i, x := range m.Members {
+		out.Members = append(out.Members, api.MemberVersion{Node: x.Name, Version: x.Version, Level: x.Level})
+		if i == 0 || x.Level < out.Ready {
+			out.Ready = x.Level
+		}
+		out.Newest = max(out.Newest, x.Level)
+	}
+	return out, nil
+}
+
+// finishUpgrade enables the newest format version that all members support, and returns the resulting upgrade
+// status.
+func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.FinishUpgradeResponse, error) {
+	current := s.hasCurrentMap(ctx)
+	before, err := s.upgradeStatus(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.node.FinishUpgrade(ctx); err != nil {
+		return nil, fmt.Errorf("cannot finish the upgrade: %w", err)
+	}
+	// The updated cluster map reaches this node a little later.
+	waiting, cancel := context.WithTimeout(ctx, mapTimeout)
+	defer cancel()
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for s.node.Map().Level < before.Ready && waiting.Err() == nil {
+		select {
+		case <-tick.C:
+		case <-waiting.Done():
+		}
+	}
+	after, err := s.upgradeStatus(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.FinishUpgradeResponse{Upgrade: *after, Changed: 1}
+	if current && before.Ready <= before.Level && after.Level == before.Level {
+		out.Changed = 0
+	}
+	return out, nil
+}
+
+// mapTimeout is how long to wait for a change of the cluster map to reach this node.
+const mapTimeout = 5 * time.Second
+
+// skipEntry makes all replicas of a shard skip one log entry instead of applying it.
+func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Result, error) {
+	if !slices.Contains(s.node.Shards(), q.Shard) {
+		return nil, invalidArgumentf("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
+	}
+	if q.Index == 0 {
+		return nil, invalidArgumentf("specify the index of the Raft log entry to skip; you can find it in the log of the node where the replica stopped")
+	}
+	skipped := s.node.Map().Skipped(q.Shard, q.Index)
+	if err := s.node.Skip(ctx, q.Shard, q.Index, q.Force); err != nil {
+		return nil, fmt.Errorf("cannot skip entry %d of shard %d: %w", q.Index, q.Shard, err)
+	}
+	if skipped {
+		return api.UnchangedResult("already skipped"), nil
+	}
+	return api.ChangedResult(1), nil
+}
+
+// BackupFunc writes a backup of the cluster's queue to w, and returns what it leaves out.
+// It reports progress when it starts and finishes a shard, and stops if a write fails.
+type BackupFunc func(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.BackupProgress)) (omitted []string, err error)
+
+// SetCAAndBackup sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
+func (s *Server) SetCAAndBackup(ca [32]byte, backup BackupFunc) { s.ca, s.backup = ca, backup }
+
+// streamBackup streams a backup of the queue to the client, with progress reports.
+func (s *Server) streamBackup(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {
+	switch {
+	case s.backup == nil:
+		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("this node cannot create backups; send the request to another node"))
+	case q.Msg.Rate < 0:
+		return invalidArgumentf("the backup rate must not be negative")
+	}
+	w := backupWriter{out}
+	omitted, err := s.backup(ctx, w, *q.Msg, func(p api.BackupProgress) { _ = out.Send(&api.BackupPart{Progress: &p}) })
+	if err != nil {
+		return withConnectCode(fmt.Errorf("cannot back up the queue: %w", err))
+	}
+	return out.Send(&api.BackupPart{Omitted: new(append([]string{}, omitted...))})
+}
+
+// backupWriter adapts a stream of backup parts to io.Writer.
+type backupWriter struct {
+	stream *connect.ServerStream[api.BackupPart]
+}
+
+// maxPartBytes is the maximum size of one backup part.
+const maxPartBytes = 1 << 20
+
+// Write implements io.Writer.
+func (w backupWriter) Write(b []byte) (int, error) {
+	n := 0
+	for part := range slices.Chunk(b, maxPartBytes) {
+		if err := w.stream.Send(&api.BackupPart{Data: part}); err != nil {
+			return n, err
+		}
+		n += len(part)
+	}
+	return n, nil
+}

@@ -1,0 +1,66 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/mail"
+	"quorumta/queue/search"
+	"quorumta/queue/search/syntax"
+)
+
+// nameCheckTimeout limits the search for mail that has a name, and nameCheckLimit the number of results that are
+// examined.
+const (
+	nameCheckTimeout = 3 * time.Second
+	nameCheckLimit   = 200
+)
+
+// checkName returns a warning unless the caller can see queued or completed mail that term finds and matches
+// accepts. subject is the kind of name in term, and consequence is a clause that follows if there is no such mail.
+func (s *Server) checkName(ctx context.Context, subject string, term syntax.Term, matches func(search.Found) bool, consequence string) string {
+	ctx, cancel := context.WithTimeout(ctx, nameCheckTimeout)
+	defer cancel()
+	searched := "mail"
+	if s.scope(ctx) != nil {
+		searched = "mail of your applications"
+	}
+	found, err := s.queue.Search(ctx, syntax.Query{Terms: []syntax.Term{term}, Scope: s.scope(ctx)}, "", nameCheckLimit)
+	switch {
+	case slices.ContainsFunc(found.Messages, matches):
+		return ""
+	case err != nil || len(found.Missing) > 0 || found.Cursor != "":
+		return fmt.Sprintf("could not confirm that any %s has the %s %s; check the name with quorumta search", searched, subject, term.Text)
+	}
+	return fmt.Sprintf("no queued or recent %s has the %s %s%s; check the name with quorumta search", searched, subject, term.Text, consequence)
+}
+
+// warnOfUnknownNames adds a warning to the result of a bulk action that matched nothing, if its application or
+// login may be misspelled. It ignores other requests.
+func (s *Server) warnOfUnknownNames(ctx context.Context, request any, done *api.Result) {
+	selection, bulk := bulkSelection(request)
+	if !bulk || done.Matched > 0 {
+		return
+	}
+	check := func(term syntax.Term) {
+		if warning := s.checkName(ctx, string(term.Kind), term, func(search.Found) bool { return true }, ""); warning != "" {
+			done.Warn(warning)
+		}
+	}
+	for _, term := range applicationTerms(selection) {
+		if term.Not {
+			continue
+		}
+		if s.scope(ctx).Has(term.Text) {
+			check(term)
+		} else { // the same whether or not the application exists
+			done.Warn(term.Text + " is not one of the applications whose mail you may change")
+		}
+	}
+	if selection.Login != "" {
+		check(syntax.Term{Kind: syntax.Login, Text: mail.Fold(selection.Login)})
+	}
+}

@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"quorumta/admin/api"
+	"quorumta/queue/intake"
+)
+
+// A bulk action reports how many messages it affected, even if a shard fails before it has finished.
+func TestPartialBulkActionReportsItsCount(t *testing.T) {
+	for _, n := range []int{0, 7} {
+		socket := filepath.Join(t.TempDir(), "admin.sock")
+		l, err := net.Listen("unix", socket)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mux := http.NewServeMux()
+		mux.Handle("/v1/QueueAct", connect.NewUnaryHandler("/v1/QueueAct", func(context.Context, *connect.Request[api.ActionRequest]) (*connect.Response[api.Result], error) {
+			done, err := partialResult(api.ChangedResult(n), intake.ErrUnavailable)
+			if err != nil {
+				return nil, withConnectCode(err)
+			}
+			return connect.NewResponse(done), nil
+		}, api.ServerOptions()...))
+		s := &http.Server{Handler: mux}
+		go func() { _ = s.Serve(l) }()
+		client := api.DialSocket(socket)
+		got, err := client.ApplyAction(t.Context(), api.ActionRequest{Action: "remove", All: true})
+		if got.Count != n || !errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), intake.ErrUnavailable.Error()) {
+			t.Errorf("ApplyAction() = %+v, %v, want %d and ErrNoMajority with the cause", got, err, n)
+		}
+		client.Close()
+		_ = s.Close()
+	}
+}

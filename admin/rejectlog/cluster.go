@@ -1,0 +1,198 @@
+package rejectlog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/internal/rpc"
+	"quorumta/queue/search/syntax"
+)
+
+const (
+	callFind         rpc.Method[request, response] = "refusals.find"
+	callFindDiscards rpc.Method[request, response] = "discards.find"
+	// findTimeout limits the search on one node, and page is how many rejections a Reader fetches at a time.
+	findTimeout = 5 * time.Second
+	page        = 1000
+)
+
+// Handlers returns the RPC handlers, by method name, that serve searches from other nodes.
+func (l *Log) Handlers() map[string]rpc.Handler {
+	handlers := rpc.Handlers{}
+	l.method().Handle(handlers, l.searchLocal)
+	return handlers
+}
+
+// method returns the RPC that searches the same log on another node.
+func (l *Log) method() rpc.Method[request, response] {
+	if l.o.Discards {
+		return callFindDiscards
+	}
+	return callFind
+}
+
+// contents names the log's records in messages.
+func (l *Log) contents() string {
+	if l.o.Discards {
+		return "discards"
+	}
+	return "rejections"
+}
+
+// searchNode runs a search on one node, locally or by RPC. An older version without the RPC counts as keeping
+// no rejections.
+func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request) (a response, err error) {
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
+	defer cancel()
+	switch {
+	case node == l.o.Node:
+		a, err = l.searchLocal(ctx, q)
+	case !alive:
+		return a, fmt.Errorf("cannot list the %s recorded by %s: the node is down", l.contents(), node)
+	default:
+		a, err = l.method().Call(ctx, l.o.Call, node, q)
+	}
+	switch {
+	case errors.Is(err, rpc.ErrNoMethod):
+		return response{Off: true}, nil
+	case err != nil:
+		return a, fmt.Errorf("cannot list the %s recorded by %s: %w", l.contents(), node, err)
+	}
+	return a, nil
+}
+
+// members returns all members, including this node, and whether each is alive.
+func (l *Log) members() map[string]bool {
+	all := map[string]bool{l.o.Node: true}
+	maps.Copy(all, l.o.Peers())
+	return all
+}
+
+// Found is the merged result of a search on all nodes, newest first.
+type Found struct {
+	Rejections []Refusal
+	// More means that there may be older matches.
+	More bool
+	// Since is the time from which every responding node's log is complete. It is zero if none keeps a log.
+	Since time.Time
+	// Missing lists the nodes that did not respond, and why.
+	Missing []string
+}
+
+// Find searches all nodes for the newest rejections that match q and, unless before is zero, are older than
+// before.
+func (l *Log) Find(ctx context.Context, q syntax.Query, before time.Time, limit int) (found Found) {
+	if !l.canMatch(q) {
+		return found
+	}
+	req := request{Query: q, Limit: limit + 1}
+	if !before.IsZero() {
+		req.Before = before.UnixMicro()
+	}
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for node, alive := range l.members() {
+		all.Go(func() {
+			a, err := l.searchNode(ctx, node, alive, req)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				found.Missing = append(found.Missing, err.Error())
+			} else if !a.Off && a.Since.After(found.Since) {
+				found.Since = a.Since
+			}
+			found.Rejections = append(found.Rejections, a.Rejections...)
+		})
+	}
+	all.Wait()
+	slices.Sort(found.Missing)
+	list := found.Rejections
+	slices.SortFunc(list, func(a, b Refusal) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Node, b.Node)) })
+	end := min(len(list), limit)
+	for end > 0 && end < len(list) && list[end].At.Equal(list[end-1].At) { // the next page starts before this time, so include all ties
+		end++
+	}
+	found.Rejections, found.More = list[:end], len(list) > limit
+	return found
+}
+
+// Reader merges the rejections of all nodes in chronological order. It is not safe for concurrent use.
+type Reader struct {
+	log   *Log
+	query syntax.Query
+	// members is cached until the next Refresh, because Until is called for every event.
+	members map[string]bool
+	nodes   map[string]*nodeCursor
+	// Missing maps each node that failed its last query to the error.
+	Missing map[string]error
+}
+
+// nodeCursor is a Reader's position in one node's log.
+type nodeCursor struct {
+	after int64
+	next  []Refusal
+	// exhausted means that the node had no more rejections at the last query.
+	exhausted bool
+}
+
+// Read returns a Reader that starts at the oldest rejection that matches q.
+func (l *Log) Read(q syntax.Query) *Reader {
+	return &Reader{log: l, query: q, members: l.members(), nodes: map[string]*nodeCursor{}, Missing: map[string]error{}}
+}
+
+// Until calls f, oldest first, for each unread rejection before end. A zero end means no bound.
+func (r *Reader) Until(ctx context.Context, end time.Time, f func(*Refusal) error) error {
+	for ctx.Err() == nil {
+		var first *nodeCursor
+		for node, alive := range r.members {
+			if p := r.fill(ctx, node, alive); len(p.next) > 0 && (first == nil || p.next[0].At.Before(first.next[0].At)) {
+				first = p
+			}
+		}
+		if first == nil || !end.IsZero() && !first.next[0].At.Before(end) {
+			return nil
+		}
+		if err := f(&first.next[0]); err != nil {
+			return err
+		}
+		first.next = first.next[1:]
+	}
+	return ctx.Err()
+}
+
+// Refresh refreshes the member list and makes the next Until query the exhausted nodes again.
+func (r *Reader) Refresh() {
+	r.members = r.log.members()
+	for _, p := range r.nodes {
+		p.exhausted = false
+	}
+}
+
+// fill returns a node's cursor, after fetching its next page if none is buffered and the node is not
+// exhausted.
+func (r *Reader) fill(ctx context.Context, node string, alive bool) *nodeCursor {
+	p := r.nodes[node]
+	if p == nil {
+		p = new(nodeCursor)
+		r.nodes[node] = p
+	}
+	if len(p.next) > 0 || p.exhausted {
+		return p
+	}
+	a, err := r.log.searchNode(ctx, node, alive, request{Query: r.query, After: p.after, Oldest: true, Limit: page})
+	if delete(r.Missing, node); err != nil {
+		r.Missing[node] = err
+	}
+	p.next, p.exhausted = a.Rejections, len(a.Rejections) < page
+	if len(p.next) > 0 {
+		p.after = p.next[len(p.next)-1].At.UnixMicro()
+	}
+	p.after = max(p.after, a.Through)
+	return p
+}

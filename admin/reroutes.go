@@ -1,0 +1,78 @@
+package admin
+
+import (
+	"context"
+	"strings"
+
+	"quorumta/admin/api"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// reroutes returns the routing override for a domain, or all overrides if domain is "".
+func (s *Server) reroutes(domain string) (list []api.Reroute) {
+	for _, n := range s.queue.Notes(s.sites.ReroutePrefix) {
+		if name := strings.TrimPrefix(n.Key, s.sites.ReroutePrefix); domain == "" || name == mail.Fold(domain) {
+			list = append(list, api.Reroute{Domain: name, Hosts: strings.Fields(n.Value), By: n.By, Reason: n.Why, At: optionalTime(n.At), Until: optionalTime(n.Until)})
+		}
+	}
+	return list
+}
+
+// checkHosts returns an error if any of the hosts is not a usable next hop.
+func (s *Server) checkHosts(hosts []string) error {
+	if _, _, err := event.CutTLSMode(hosts); err != nil {
+		return invalidArgumentf("%v", err)
+	}
+	for _, host := range hosts {
+		if len(strings.Fields(host)) != 1 {
+			return invalidArgumentf("%q is not a valid host; use name, name:port, [address]:port or name/mx", host)
+		}
+		if s.sites.CheckHost == nil {
+			continue
+		}
+		if err := s.sites.CheckHost(host); err != nil {
+			return invalidArgumentf("%v", err)
+		}
+	}
+	return nil
+}
+
+// protectedRerouteFormatVersion is the format version from which on all nodes keep the protections of rerouted mail.
+const protectedRerouteFormatVersion = 13
+
+// warnOfOlderNodes adds a warning to the result of a reroute, which may be nil, during an upgrade.
+func (s *Server) warnOfOlderNodes(done *api.Result, hosts []string) {
+	if level := s.node.Map().Level; done != nil && len(hosts) > 0 && level > 0 && level < protectedRerouteFormatVersion {
+		done.Warn("the upgrade is not finished; nodes that run an older version reroute without requiring TLS, and defer the mail if you give a TLS mode")
+	}
+}
+
+// rerouteDomain sets a domain's routing override, or removes it if the request has no hosts.
+func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Result, error) {
+	by, domain := actorName(ctx, q.By), mail.Fold(q.Domain)
+	a, err := mail.ParseAddress("postmaster@" + domain)
+	switch {
+	case by == "":
+		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
+	case s.sites.ReroutePrefix == "":
+		return nil, invalidArgumentf("this node does not deliver mail; send the request to another node")
+	case err != nil || a.Domain == "" || strings.Contains(domain, "@"):
+		return nil, invalidArgumentf("%q is not a valid domain name", q.Domain)
+	}
+	if err := s.checkHosts(q.Hosts); err != nil {
+		return nil, err
+	}
+	n := state.Entry{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Why: q.Reason, Until: timeOrZero(q.Until)}
+	if len(q.Hosts) > 0 {
+		done, err := s.setEntry(ctx, n)
+		s.warnOfOlderNodes(done, q.Hosts)
+		return done, err
+	}
+	done, err := s.removeEntry(ctx, n.Key, by, q.Reason)
+	if err == nil && done.Changed == 0 {
+		done.Warn("the domain " + domain + " has no routing override; quorumta site list shows the overrides")
+	}
+	return done, err
+}

@@ -1,0 +1,108 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/queue/event"
+	"quorumta/queue/search"
+	"quorumta/queue/search/syntax"
+	"quorumta/queue/state"
+)
+
+// maxFollowedResends is the number of resent messages whose histories are read for one original. The outcomes of
+// further ones are unknown.
+const maxFollowedResends = 50
+
+// resendsOf returns the messages that resulted from resending the one with the given visible history, and from
+// resending those, oldest first.
+func (s *Server) resendsOf(ctx context.Context, history []state.Record) (list []api.Resend) {
+	for histories := [][]state.Record{history}; len(histories) > 0; histories = histories[1:] {
+		for _, record := range histories[0] {
+			e, ok := record.Event.(*event.Resent)
+			if !ok {
+				continue
+			}
+			resend := api.Resend{ID: e.As, At: api.Time{Time: record.At}, By: e.By, Reason: e.Why}
+			var view search.View
+			if len(list) < maxFollowedResends {
+				m, records, _ := s.queue.Show(ctx, e.As) // an error makes the outcome unknown
+				view = s.view(ctx, records, m)
+			}
+			if len(view.History) > 0 {
+				resend.Recipients = resentRecipients(&view)
+				histories = append(histories, view.History)
+			} else {
+				resend.Recipients = unknownRecipients(histories[0], e.Recipients)
+			}
+			list = append(list, resend)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b api.Resend) int { return a.At.Compare(b.At.Time) })
+	return list
+}
+
+// resentRecipients returns the outcome of each recipient of a resent message.
+func resentRecipients(v *search.View) []api.ResentRecipient {
+	to := historyRecipients(v.History)
+	recipients := search.Recipients(v.History, v.Message, time.Now())
+	list := make([]api.ResentRecipient, len(recipients))
+	for n, r := range slices.Backward(recipients) { // members follow their alias
+		one := &list[n]
+		one.Address = to[n]
+		one.Indirect = r.Copy || (r.Parent > 0 && !r.Edited)
+		if one.Outcome == "" || r.State != search.Expanded {
+			one.Outcome = resentOutcome(&r)
+		}
+		if r.Parent == 0 || r.Copy {
+			continue
+		}
+		parent := &list[r.Parent-1]
+		switch {
+		case r.Edited: // the replaced address has not got the message
+			parent.Outcome = api.ResentFailed
+		case parent.Outcome == "" || parent.Outcome.Better(one.Outcome) == parent.Outcome:
+			parent.Outcome = one.Outcome
+		}
+	}
+	return list
+}
+
+// resentOutcome classifies the state of a recipient that has no replacement.
+func resentOutcome(r *search.Recipient) api.ResentOutcome {
+	switch {
+	case r.State == syntax.Delivered, r.State == search.Expanded:
+		return api.ResentDelivered
+	case r.MayBeDelivered, r.State == "":
+		return api.ResentUnknown
+	case syntax.MatchesState(r.State, syntax.Open):
+		return api.ResentQueued
+	}
+	return api.ResentFailed
+}
+
+// unknownRecipients returns the recipients of an original to which it was resent, each with an unknown outcome.
+func unknownRecipients(original []state.Record, recipients []uint32) []api.ResentRecipient {
+	to := historyRecipients(original)
+	list := []api.ResentRecipient{}
+	for _, n := range recipients {
+		list = append(list, api.ResentRecipient{Address: recipientAddress(to, n), Outcome: api.ResentUnknown})
+	}
+	return list
+}
+
+// addResends adds the resends of a message to out, and their outcomes to its recipients.
+func (s *Server) addResends(ctx context.Context, out *api.ShowResponse, history []state.Record) {
+	out.Resends = s.resendsOf(ctx, history)
+	best := map[string]api.ResentOutcome{}
+	for _, resend := range out.Resends {
+		for _, to := range resend.Recipients {
+			best[to.Address] = best[to.Address].Better(to.Outcome)
+		}
+	}
+	for i := range out.Recipients {
+		out.Recipients[i].Resent = best[out.Recipients[i].Address]
+	}
+}

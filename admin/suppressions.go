@@ -1,0 +1,118 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"quorumta/admin/api"
+	"quorumta/internal/textutil"
+	"quorumta/mail"
+	"quorumta/queue/intake"
+	"quorumta/queue/state"
+)
+
+// SuppressionKeyPrefix starts the keys of suppressions, which are shared entries so that all nodes see them. The
+// application, a slash and the normalized address follow.
+const SuppressionKeyPrefix = "suppressed/"
+
+// SuppressionValue is the stored value of a suppression, as JSON.
+type SuppressionValue struct {
+	Address string `json:"address"`
+	EventID string `json:"event_id,omitempty"`
+}
+
+// errSuppressionsUnknown means that this node cannot tell whether an address is suppressed.
+var errSuppressionsUnknown = fmt.Errorf("%w: this node has not loaded the suppressions of all shards yet", intake.ErrUnavailable)
+
+// TrimInvisible removes spaces and invisible characters from both ends of an address, such as the byte-order mark
+// in the first row of a CSV file.
+func TrimInvisible(address string) string {
+	return strings.TrimFunc(address, func(r rune) bool { return r == ' ' || unicode.Is(unicode.Cf, r) })
+}
+
+// splitSuppressionKey returns the application and the normalized address in a key.
+func splitSuppressionKey(key string) (application, address string) {
+	application, address, _ = strings.Cut(strings.TrimPrefix(key, SuppressionKeyPrefix), "/")
+	return application, address
+}
+
+// findSuppressions returns the entries of the selected suppressions, sorted by key.
+func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]state.Entry, error) {
+	addresses, err := parseResendRecipients(f.Addresses)
+	err = cmp.Or(err, checkFilter("domain", f.Domain, textutil.CheckLiteralDomain), checkFilter("application", f.App, textutil.CheckLiteralApplication))
+	if err != nil {
+		return nil, err
+	}
+	if !s.queue.NotesKnown() {
+		return nil, errSuppressionsUnknown
+	}
+	named := map[string]bool{}
+	for _, a := range addresses {
+		named[a.Key()] = true
+		isSuppressed := func(n state.Entry) bool { return strings.HasSuffix(n.Key, "/"+a.Key()) }
+		if textutil.CheckLiteralName(a.String()) != nil && !slices.ContainsFunc(s.queue.Notes(SuppressionKeyPrefix), isSuppressed) {
+			return nil, invalidArgumentf("%s is not suppressed, and patterns are not supported; give a whole address, or use --domain %s", a, a.Domain)
+		}
+	}
+	domain := mail.Fold(f.Domain)
+	return slices.DeleteFunc(slices.Clone(s.queue.Notes(SuppressionKeyPrefix)), func(n state.Entry) bool {
+		application, address := splitSuppressionKey(n.Key)
+		return (f.App != "" && !strings.EqualFold(application, f.App)) ||
+			(len(named) > 0 && !named[TrimInvisible(address)]) ||
+			(f.Domain != "" && mail.Fold(address[strings.LastIndexByte(address, '@')+1:]) != domain) ||
+			(f.Since != nil && n.At.Before(f.Since.Time)) ||
+			(f.Until != nil && !n.At.Before(f.Until.Time))
+	}), nil
+}
+
+// listSuppressions returns a page of the selected suppressions.
+func (s *Server) listSuppressions(_ context.Context, q *api.SuppressionListRequest) (*api.Suppressions, error) {
+	notes, err := s.findSuppressions(&q.SuppressionFilter)
+	if err != nil {
+		return nil, err
+	}
+	notes = slices.DeleteFunc(notes, func(n state.Entry) bool { return n.Key <= q.Cursor })
+	out := &api.Suppressions{Suppressions: []api.AppSuppression{}}
+	if len(notes) > maxPageLimit {
+		notes = notes[:maxPageLimit]
+		out.Cursor = notes[maxPageLimit-1].Key
+	}
+	for _, n := range notes {
+		application, address := splitSuppressionKey(n.Key)
+		value := SuppressionValue{Address: address}
+		_ = json.Unmarshal([]byte(n.Value), &value) // it only restores the original spelling
+		out.Suppressions = append(out.Suppressions, api.AppSuppression{App: application, Suppression: api.Suppression{
+			Address: value.Address, Reason: n.Why, Since: api.Time{Time: n.At}, Until: optionalTime(n.Until),
+		}})
+	}
+	return out, nil
+}
+
+// removeSuppressions removes the selected suppressions.
+func (s *Server) removeSuppressions(ctx context.Context, q *api.SuppressionRemoveRequest) (*api.Result, error) {
+	by := actorName(ctx, q.By)
+	switch {
+	case by == "":
+		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
+	case q.Empty() && !q.All:
+		return nil, invalidArgumentf("no suppressions selected; give addresses or a filter, or set \"all\" to select every suppression")
+	}
+	notes, err := s.findSuppressions(&q.SuppressionFilter)
+	if err != nil {
+		return nil, err
+	}
+	done := &api.Result{DryRun: q.DryRun}
+	if len(notes) == 0 {
+		done.Warn("no suppression matches")
+	}
+	if q.DryRun {
+		done.AddChanged(len(notes))
+		return done, nil
+	}
+	return partialResult(done, changeEach(done, notes, func(n state.Entry) error { return s.queue.Unnote(ctx, n.Key, by, q.Reason) }))
+}

@@ -1,0 +1,240 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"quorumta/admin/api"
+	"quorumta/internal/netutil"
+	"quorumta/internal/textutil"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/search"
+	"quorumta/queue/search/syntax"
+	"quorumta/queue/state"
+)
+
+// suspendOrResume suspends or resumes delivery for a destination, sender, domain, login or application.
+func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*api.Result, error) {
+	by := actorName(ctx, q.By)
+	if by == "" {
+		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
+	}
+	if s.sites.Key == nil {
+		return nil, invalidArgumentf("this node does not deliver mail; send the request to another node")
+	}
+	if err := s.checkApplicationSubject(q); err != nil {
+		return nil, err
+	}
+	key, ok := s.sites.Key(q.Subject, q.Name)
+	if !ok || q.Name == "" {
+		return nil, invalidArgumentf("cannot suspend or resume %q; give both a type (site, application, sender, domain or login) and a name", q.Subject)
+	}
+	_, name, _ := s.sites.Parse(key)
+	if q.Resume {
+		return s.resume(ctx, key, q.Subject, name, by, q.Reason)
+	}
+	if problem := unmatchableReason(q.Subject, q.Name); problem != "" {
+		return nil, invalidArgumentf("a suspension of the %s %q could match no mail: %s", q.Subject, q.Name, problem)
+	}
+	if err := s.checkSiteName(ctx, q.Subject, name); err != nil {
+		return nil, err
+	}
+	done, err := s.setEntry(ctx, state.Entry{Key: key, By: by, Why: q.Reason, Until: timeOrZero(q.Until)})
+	if err != nil {
+		return nil, err
+	}
+	if warning := s.checkSuspension(ctx, q.Subject, name); warning != "" {
+		done.Warn(warning)
+	}
+	return done, nil
+}
+
+// checkApplicationSubject validates a request to suspend or resume an application. Other requests pass.
+func (s *Server) checkApplicationSubject(q *api.SuspendRequest) error {
+	if q.Subject != "application" {
+		return nil
+	}
+	if _, err := mail.ParseApplication(q.Name); err != nil {
+		return invalidArgumentf("%v", err)
+	}
+	if !q.Resume && s.node.Map().Level < event.ApplicationsVersion { // older nodes would keep delivering
+		return invalidArgumentf("applications cannot be suspended until 'quorumta cluster upgrade finish' has been run; suspend the login, which also matches an API key's name, or the sender instead")
+	}
+	return nil
+}
+
+// unmatchableReason returns why no mail can have the name, or "" if some may.
+func unmatchableReason(subject, name string) string {
+	check := textutil.CheckLiteralLogin
+	switch subject {
+	case "application":
+		check = textutil.CheckLiteralApplication
+	case "sender":
+		check = textutil.CheckLiteralName
+	case "domain":
+		check = textutil.CheckLiteralDomain
+	case "site": // the keys of destinations contain spaces and punctuation
+		check = textutil.CheckNotIPRange
+		if strings.Contains(name, "*") {
+			return "patterns are not supported; give a name from quorumta site list"
+		}
+	}
+	if err := check(name); err != nil {
+		return err.Error()
+	}
+	if subject != "sender" && subject != "domain" {
+		return ""
+	}
+	if problem := mail.SyntaxProblem(name); problem != "" {
+		return problem + "; give only the address or domain"
+	}
+	if !strings.Contains(name, "@") || strings.HasPrefix(name, "@") {
+		name = "postmaster@" + mail.Fold(name)
+	}
+	if a, err := mail.ParseAddress(mail.Fold(name)); err != nil || a.Domain == "" {
+		return "it is neither an address nor a domain"
+	}
+	return ""
+}
+
+// isKnownSite reports whether a suspension of the site name matches a configured next hop, or a destination in use.
+func (s *Server) isKnownSite(ctx context.Context, name string) bool {
+	if s.sites.Lookup != nil {
+		if isHop, _, _ := s.sites.Lookup(name); isHop {
+			return true
+		}
+	}
+	// Provider names select destinations in a list, but not in a suspension.
+	all := s.clusterSites(ctx, name)
+	return slices.ContainsFunc(slices.Concat(all.Sites, all.Cluster), func(x api.Site) bool { return !strings.EqualFold(x.Provider, name) })
+}
+
+// checkSiteName returns an error if the site to suspend is the name of a setting, and not of a destination.
+func (s *Server) checkSiteName(ctx context.Context, subject, name string) error {
+	if subject != "site" || s.sites.Lookup == nil {
+		return nil
+	}
+	_, setting, hosts := s.sites.Lookup(name)
+	if setting == "" || s.isKnownSite(ctx, name) {
+		return nil
+	}
+	advice := "give a name from quorumta site list"
+	if len(hosts) > 0 {
+		advice = "give its next hop instead: " + strings.Join(hosts, ", ")
+	}
+	return invalidArgumentf("%s is a %s, not a destination, so nothing was suspended; %s", name, setting, advice)
+}
+
+// checkSuspension returns a warning unless a suspension is known to match a destination, or mail in the queue or
+// the history. name is in canonical form.
+func (s *Server) checkSuspension(ctx context.Context, subject, name string) string {
+	if subject == "site" {
+		if s.isKnownSite(ctx, name) {
+			return ""
+		}
+		return name + " matches no destination that this node is using, so the suspension may have no effect; " +
+			"quorumta site list shows their names, and --domain selects a recipient domain"
+	}
+	// A search also finds subdomains and local-parts, which a suspension does not match.
+	hasName := func(address string) bool {
+		return mail.Fold(address) == name || strings.HasSuffix(mail.Fold(address), "@"+name)
+	}
+	matches, term := func(search.Found) bool { return true }, syntax.Term{Kind: syntax.Kind(subject), Text: name}
+	switch subject {
+	case "sender":
+		term.Kind, matches = syntax.From, func(m search.Found) bool { return hasName(m.From) }
+	case "domain":
+		term.Kind, matches = syntax.To, func(m search.Found) bool { return slices.ContainsFunc(m.To, hasName) }
+	}
+	return s.checkName(ctx, subject, term, matches, ", so the suspension may have no effect")
+}
+
+// resume ends a suspension. For a destination, it also clears its adaptive throttling and retries its hosts. It
+// warns about the suspensions that the operator may have meant.
+func (s *Server) resume(ctx context.Context, key, subject, name, by, reason string) (*api.Result, error) {
+	done, err := s.removeEntry(ctx, key, by, reason)
+	if err != nil {
+		return nil, err
+	}
+	if subject == "site" {
+		if err := s.resetDestination(ctx, name, by, reason, done); err != nil {
+			return done, err
+		}
+	}
+	if done.Changed == 0 {
+		done.Warn(fmt.Sprintf("the %s %s is not suspended; quorumta site list shows the suspensions", subject, name))
+	}
+	for _, n := range s.queue.Notes(s.sites.SuspensionPrefix) {
+		otherSubject, other, ok := s.sites.Parse(n.Key)
+		related := other == name || netutil.NextHopHasHost(other, name) || netutil.NextHopHasHost(name, other) || strings.HasSuffix(name, "@"+other)
+		if ok && related && n.Key != key {
+			done.Warn(fmt.Sprintf("the %s %s is still suspended; to end that, run quorumta site resume %s%q", otherSubject, other, subjectFlag(otherSubject), other))
+		}
+	}
+	return done, nil
+}
+
+// subjectFlag returns the flag of "site resume" that selects a subject, followed by a space.
+func subjectFlag(subject string) string {
+	if subject == "site" {
+		return ""
+	}
+	return "--" + subject + " "
+}
+
+// resetDestination clears the adaptive throttling and the backoff of the destinations with a name, and counts both
+// in done.
+func (s *Server) resetDestination(ctx context.Context, name, by, reason string, done *api.Result) error {
+	list, hosts := s.LocalSites(name), map[string]bool{name: true}
+	if host, _, err := net.SplitHostPort(name); err == nil && !strings.Contains(name, " ") {
+		hosts[host] = true // failures are tracked by host name
+	}
+	for _, n := range s.queue.Notes(s.sites.ThrottlePrefix) {
+		site := throttledSiteKey(n)
+		if strings.EqualFold(site, name) || netutil.NextHopHasHost(site, name) || slices.ContainsFunc(list.Sites, func(x api.Site) bool { return x.Key == site || x.BaseKey == site }) {
+			if err := s.queue.Unnote(ctx, n.Key, by, reason); err != nil {
+				return err
+			}
+			done.AddChanged(1)
+		}
+	}
+	for _, x := range list.Sites {
+		for _, host := range x.Hosts {
+			hosts[strings.ToLower(host)] = true
+		}
+		if x.Suspended != nil {
+			done.AddChanged(1)
+		}
+	}
+	s.sites.Retry(hosts)
+	return nil
+}
+
+// setEntry stores a suspension or routing override. It does so even if this node knows an equal one, which
+// another node may just have removed.
+func (s *Server) setEntry(ctx context.Context, n state.Entry) (*api.Result, error) {
+	if !n.Until.IsZero() && !n.Until.After(s.queue.Time()) {
+		return nil, invalidArgumentf("the end time has already passed; give a longer duration")
+	}
+	old, known := s.queue.LookupNote(n.Key)
+	err := s.queue.NoteBy(ctx, n)
+	if err == nil && known && old.Value == n.Value && old.Why == n.Why && old.Until.Equal(n.Until) {
+		return api.UnchangedResult("already in effect"), nil
+	}
+	return singleChangeResult(err)
+}
+
+// removeEntry removes a suspension or routing override, even one that has not reached this node yet. It counts
+// as changed if this node knew of it.
+func (s *Server) removeEntry(ctx context.Context, key, by, reason string) (*api.Result, error) {
+	_, known := s.queue.LookupNote(key)
+	err := s.queue.Unnote(ctx, key, by, reason)
+	if err == nil && !known {
+		return &api.Result{}, nil
+	}
+	return singleChangeResult(err)
+}

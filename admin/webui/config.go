@@ -1,0 +1,140 @@
+package webui
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/admin/webui/presenter"
+)
+
+// pushTimeout limits a push, during which the nodes may validate large tables.
+const pushTimeout = 50 * time.Second
+
+// newConfigPage returns a page about the configuration.
+func newConfigPage(name string, title presenter.Line, main any) page {
+	return page{name: name, title: title.String(), navEntry: "Cluster", main: main}
+}
+
+// configPage shows the state and the history of the configuration, and offers a form for a new one.
+func (s *Server) configPage(v *pageRequest) (page, error) {
+	status, err := v.api.Status(v.Context())
+	if err != nil {
+		return page{}, err
+	}
+	main := presenter.ConfigurationsOf(v.clock, status)
+	if f := s.previews.get(v.FormValue("draft"), v.user.Name); f != nil {
+		main.Draft = f.draft
+	}
+	if number, err := strconv.ParseUint(v.FormValue("decided"), 10, 64); err == nil {
+		main.Notice = fmt.Sprintf("Your request changed nothing, because configuration %d was not awaiting confirmation.", number)
+	}
+	p := newConfigPage("config", presenter.Of("Configuration"), main)
+	p.live = true
+	return p, nil
+}
+
+// changeConfig calls change with the cluster's status, and never for two requests at once. The second request of a
+// double click therefore sees what the first has done. A change continues if the browser disconnects.
+func (s *Server) changeConfig(v *pageRequest, change func(context.Context, *api.Status) (page, error)) (page, error) {
+	ctx, cancel := s.backgroundContext(v, pushTimeout)
+	defer cancel()
+	select {
+	case s.configTurn <- struct{}{}:
+		defer func() { <-s.configTurn }()
+	case <-ctx.Done():
+		return problemPage(http.StatusConflict, "Another change of the configuration is in progress", "Your request changed nothing."), nil
+	}
+	defer s.cache.invalidate()
+	status, err := v.api.Status(ctx)
+	if err != nil {
+		return page{}, err
+	}
+	return change(ctx, status)
+}
+
+// confirmConfig confirms or rolls back the configuration on trial.
+func (s *Server) confirmConfig(v *pageRequest) (page, error) {
+	q := api.ConfirmRequest{Rollback: v.PostFormValue("back") != ""}
+	if _, err := fmt.Sscan(v.PostFormValue("number"), &q.Number); err != nil {
+		return noSuchPage(), nil
+	}
+	return s.changeConfig(v, func(ctx context.Context, status *api.Status) (page, error) {
+		u := status.Unconfirmed
+		onTrial := u != nil && u.Number == q.Number
+		switch {
+		case onTrial && u.RollbackReason == "":
+			_, err := v.api.Confirm(ctx, q)
+			return page{to: "/config"}, err
+		case q.Rollback && onTrial, !q.Rollback && u == nil && status.NewestConfiguration() == q.Number: // it has been done
+			return page{to: "/config"}, nil
+		}
+		return page{to: fmt.Sprint("/config?decided=", q.Number)}, nil
+	})
+}
+
+// versionPage shows a stored configuration, or the current one for the number 0, and offers a rollback to it.
+func (s *Server) versionPage(v *pageRequest) (page, error) {
+	status, err := v.api.Status(v.Context())
+	if err != nil {
+		return page{}, err
+	}
+	return showVersion(v.Context(), v, status, presenter.Refusal{})
+}
+
+// showVersion implements versionPage. refusal says why a rollback has just failed, or is empty.
+func showVersion(ctx context.Context, v *pageRequest, status *api.Status, refusal presenter.Refusal) (page, error) {
+	number, err := strconv.ParseUint(v.PathValue("number"), 10, 64)
+	if _, stored := status.Configuration(number); err != nil || (number != 0 && !stored) {
+		return problemPage(http.StatusNotFound, "Configuration not found", "The cluster does not store a configuration with this number."), nil
+	}
+	shown, err := v.api.ShowConfiguration(ctx, number)
+	if err != nil {
+		return page{}, err
+	}
+	current, err := v.api.ShowConfiguration(ctx, 0)
+	if err != nil {
+		return page{}, err
+	}
+	main := presenter.VersionOf(v.clock, status, shown, current)
+	main.Refusal = refusal
+	main.KeepUsers = v.PostFormValue("keep_users") != ""
+	p := newConfigPage("version", main.Headline, main)
+	if len(refusal.Reasons) > 0 {
+		p.status = http.StatusConflict
+	}
+	return p, nil
+}
+
+// rollBackConfig returns to a stored configuration, unless another has been stored since the page was shown.
+func (s *Server) rollBackConfig(v *pageRequest) (page, error) {
+	number, err := strconv.ParseUint(v.PathValue("number"), 10, 64)
+	after, also := strconv.ParseUint(v.PostFormValue("after"), 10, 64)
+	if cmp.Or(err, also) != nil || number == 0 {
+		return noSuchPage(), nil
+	}
+	return s.changeConfig(v, func(ctx context.Context, status *api.Status) (page, error) {
+		if newest, _ := status.Configuration(status.NewestConfiguration()); newest.Number != after {
+			if newest.By == api.RollbackAuthor(v.user.Name, after) { // a repeated request
+				return page{to: "/config"}, nil
+			}
+			reason := fmt.Sprintf("Configuration %d was stored after you opened this page. Review the changes again.", newest.Number)
+			return showVersion(ctx, v, status, presenter.Refusal{Reasons: []string{reason}})
+		}
+		done, err := v.api.Push(ctx, api.PushRequest{Number: number, After: &after, KeepUsers: v.PostFormValue("keep_users") != "", Force: v.PostFormValue("force") != ""})
+		switch {
+		case errors.Is(err, api.ErrNoQuorum) || errors.Is(err, api.ErrOutcomeUnknown):
+			return page{}, err
+		case err != nil:
+			return showVersion(ctx, v, status, presenter.RefusalByError(err.Error()))
+		case done.Pushed.Number == 0:
+			return showVersion(ctx, v, status, presenter.RefusalOf(done, func(line string) string { return line }))
+		}
+		return page{to: "/config"}, nil
+	})
+}

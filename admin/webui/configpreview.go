@@ -1,0 +1,298 @@
+package webui
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/admin/webui/presenter"
+	"quorumta/internal/goroutine"
+)
+
+const (
+	// previewTimeout limits an impact preview. previewRetention is how long its configuration can be pushed
+	// afterward.
+	previewTimeout   = time.Hour
+	previewRetention = time.Hour
+	// A node keeps the last maxPreviewsPerUser previews of each user, and maxPreviews in total.
+	maxPreviewsPerUser = 5
+	maxPreviews        = 50
+)
+
+// previewStore holds the latest impact previews on this node. Only its author may see one, because a configuration
+// contains secrets.
+type previewStore struct {
+	mu  sync.Mutex // guards all, oldest first, and the previews in it
+	all []*preview
+}
+
+// preview is the state of one impact preview.
+type preview struct {
+	id, by string
+	draft  presenter.Draft
+	// base is the number of the newest pushed configuration when the preview started.
+	base    uint64
+	reached time.Time
+	// Once it has ended, result is set unless the replay has failed, and refusal says why a push cannot succeed.
+	result  *api.Preview
+	refusal presenter.Refusal
+	ended   time.Time
+	// failure is why the latest push has failed, and pushed the number under which one has stored the configuration.
+	failure presenter.Refusal
+	pushed  uint64
+	cancel  context.CancelFunc
+	done    chan struct{}
+}
+
+// isExpired reports whether the preview is too old to be shown or pushed.
+func (f *preview) isExpired() bool {
+	return !f.ended.IsZero() && time.Since(f.ended) > previewRetention
+}
+
+// get returns a copy of the user's preview with the given ID, or nil if there is none or it has expired.
+func (s *previewStore) get(id, by string) *preview {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.all {
+		if f.id == id && f.by == by && !f.isExpired() {
+			return new(*f)
+		}
+	}
+	return nil
+}
+
+// update changes the preview with the given ID, if it is still stored.
+func (s *previewStore) update(id string, change func(*preview)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.IndexFunc(s.all, func(f *preview) bool { return f.id == id }); i >= 0 {
+		change(s.all[i])
+	}
+}
+
+// add stores f, and returns the latest running preview of the same user, or nil. If that has the same draft, f is not stored.
+func (s *previewStore) add(f *preview) (running *preview) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = slices.DeleteFunc(s.all, (*preview).isExpired)
+	var own []int
+	for i, other := range s.all {
+		if other.by != f.by {
+			continue
+		}
+		own = append(own, i)
+		if other.ended.IsZero() {
+			running = new(*other)
+		}
+	}
+	switch {
+	case running != nil && running.draft == f.draft:
+		return running
+	case len(own) >= maxPreviewsPerUser:
+		s.all = slices.Delete(s.all, own[0], own[0]+1)
+	case len(s.all) >= maxPreviews:
+		s.all = slices.Delete(s.all, 0, 1)
+	}
+	s.all = append(s.all, f)
+	return running
+}
+
+// draftOf returns the configuration in a submitted form.
+func draftOf(v *pageRequest) presenter.Draft {
+	return presenter.Draft{Text: strings.ReplaceAll(v.PostFormValue("text"), "\r\n", "\n"), Since: v.PostFormValue("since")}
+}
+
+// draftErrorPage returns the form with a configuration that was neither previewed nor pushed, and the reason.
+func draftErrorPage(status int, draft presenter.Draft, headline, reason string) page {
+	main := presenter.Preview{Headline: presenter.Of(headline), Summary: reason, Draft: draft, Editable: true}
+	p := newConfigPage("forecast", main.Headline, main)
+	p.status = status
+	return p
+}
+
+// beginPreview starts an impact preview of the submitted configuration in the background, and redirects to
+// its page. It replaces the user's running preview of another configuration.
+func (s *Server) beginPreview(v *pageRequest) (page, error) {
+	const failed = "Cannot preview this configuration"
+	draft := draftOf(v)
+	back, err := time.ParseDuration(draft.Since)
+	if err != nil || back <= 0 || strings.TrimSpace(draft.Text) == "" {
+		return draftErrorPage(http.StatusBadRequest, draft, "No configuration to preview", "Paste the new configuration, and choose the mail to replay."), nil
+	}
+	status, err := v.api.Status(v.Context())
+	if err != nil {
+		return draftErrorPage(http.StatusServiceUnavailable, draft, failed, err.Error()), nil
+	}
+	ctx, cancel := s.backgroundContext(v, previewTimeout)
+	f := &preview{id: strings.ToLower(rand.Text()), by: v.user.Name, draft: draft, base: status.NewestConfiguration(), cancel: cancel, done: make(chan struct{})}
+	running := s.previews.add(f)
+	if running != nil && running.draft == draft {
+		cancel()
+		return awaitPreview(running), nil
+	}
+	s.o.Log.Info("operator", "method", "/v1/ConfigurationForecast", "by", v.user.Name)
+	s.recordRead(v, "cluster config preview", "")
+	q := api.PreviewRequest{Text: draft.Text, Since: api.Time{Time: v.clock.Now.Add(-back)}}
+	run := func() {
+		defer close(f.done)
+		defer cancel()
+		if running != nil { // the node replays for one preview at a time
+			running.cancel()
+			<-running.done
+		}
+		s.runPreview(ctx, v.api, f.id, q)
+	}
+	if s.bulkJobs.start(&BulkProgress{Act: "forecast", Over: true}, run) == "" {
+		cancel()
+		close(f.done)
+		return draftErrorPage(http.StatusServiceUnavailable, draft, failed, "This node is shutting down. Use another node."), nil
+	}
+	return awaitPreview(f), nil
+}
+
+// awaitPreview waits briefly for a preview to end, and redirects to its page.
+func awaitPreview(f *preview) page {
+	select {
+	case <-f.done:
+	case <-time.After(bulkWait):
+	}
+	return page{to: "/config/try/" + f.id}
+}
+
+// runPreview validates a configuration as a push would and replays mail through it. It stores the progress and the
+// results in the preview with the given ID.
+func (s *Server) runPreview(ctx context.Context, client *api.Client, id string, q api.PreviewRequest) {
+	var result *api.Preview
+	refusal := presenter.RefusalByError("internal error; see the node’s log for details")
+	_ = goroutine.CatchPanic(s.o.Log, "configuration preview", func() {
+		locate := s.o.SourcePositions(q.Text)
+		checked, err := client.Push(ctx, api.PushRequest{Text: q.Text, Check: true})
+		found := refusalOf(checked, err, locate)
+		result, err = s.o.Preview(ctx, q, func(p *api.PreviewPart) error {
+			s.previews.update(id, func(f *preview) { f.reached = p.Reached.Time })
+			return nil
+		})
+		if err != nil && len(found.Reasons) == 0 { // otherwise validation has reported the cause
+			found = refusalOf(nil, err, locate)
+		}
+		refusal = found
+	})
+	s.previews.update(id, func(f *preview) {
+		f.result = result
+		f.refusal = refusal
+		f.ended = time.Now()
+	})
+}
+
+// refusalOf returns the objections in the result of a push. locate is the result of Options.SourcePositions.
+func refusalOf(done *api.PushResponse, err error, locate func(string) string) presenter.Refusal {
+	if err != nil {
+		return presenter.RefusalByError(locate(err.Error()))
+	}
+	return presenter.RefusalOf(done, locate)
+}
+
+// previewGoneText explains why a preview is unknown.
+const previewGoneText = "A preview stays for one hour on the node that ran it, and only the user who started it can see it."
+
+// previewPage shows the progress of an impact preview, or its result.
+func (s *Server) previewPage(v *pageRequest) (page, error) {
+	f := s.previews.get(v.PathValue("id"), v.user.Name)
+	if f == nil {
+		return draftErrorPage(http.StatusNotFound, presenter.Draft{}, "Preview not found", previewGoneText), nil
+	}
+	status, err := v.api.Status(v.Context())
+	if err != nil {
+		return draftErrorPage(http.StatusServiceUnavailable, f.draft, "The cluster is not responding", err.Error()), nil
+	}
+	main := describePreview(v, f, status)
+	p := newConfigPage("forecast", main.Headline, main)
+	p.reload = f.ended.IsZero()
+	p.live = true
+	return p, nil
+}
+
+// describePreview builds the page of a preview.
+func describePreview(v *pageRequest, f *preview, status *api.Status) (main presenter.Preview) {
+	switch {
+	case f.pushed != 0:
+		main.Headline = presenter.Of("This configuration was pushed as ", presenter.VersionLink(f.pushed))
+		main.Actions = []presenter.Button{{Name: "Configuration", To: "/config"}}
+		return main
+	case f.ended.IsZero():
+		main = presenter.Preview{Headline: presenter.Of("Replaying recorded mail"), Summary: "The preview continues if you leave this page.", Draft: f.draft, Editable: true}
+		if !f.reached.IsZero() {
+			main.Summary = "Replayed up to " + v.clock.At(f.reached) + ". " + main.Summary
+		}
+		return main
+	case f.result == nil:
+		main.Headline = presenter.Of("Cannot preview this configuration")
+	default:
+		main = presenter.PreviewOf(v.clock, f.result)
+	}
+	main.Draft = f.draft
+	main.Editable = true
+	main.Refusal = f.refusal
+	if newest := status.NewestConfiguration(); newest != f.base && f.result != nil {
+		main.Headline = presenter.Of("The configuration has changed")
+		main.Refusal.Reasons = []string{fmt.Sprintf("Configuration %d was pushed after you started this preview. Review it, then preview yours again.", newest)}
+		return main
+	}
+	if len(main.Refusal.Reasons) > 0 {
+		if f.result != nil {
+			main.Headline = presenter.Of("This configuration cannot be pushed")
+		}
+		return main
+	}
+	if len(f.failure.Reasons) > 0 {
+		main.Headline = presenter.Of("The configuration was not pushed")
+		main.Refusal = f.failure
+	}
+	if u := status.Unconfirmed; u != nil && u.RollbackReason == "" {
+		main.Notes = append(main.Notes, fmt.Sprintf("Configuration %d is still awaiting confirmation. Until it is confirmed or rolled back, a push with automatic rollback is refused, and one without replaces it.", u.Number))
+	}
+	main.Push = v.URL.EscapedPath()
+	main.Cancel = "/config?draft=" + f.id
+	return main
+}
+
+// pushConfig pushes a previewed configuration once, unless another has been pushed since the preview started. A
+// configuration that would lose mail needs the user's consent.
+func (s *Server) pushConfig(v *pageRequest) (page, error) {
+	return s.changeConfig(v, func(ctx context.Context, status *api.Status) (page, error) {
+		f := s.previews.get(v.PathValue("id"), v.user.Name)
+		previewed := page{to: v.URL.EscapedPath()}
+		switch {
+		case f == nil:
+			return draftErrorPage(http.StatusNotFound, draftOf(v), "The configuration was not pushed", previewGoneText+" Preview it again."), nil
+		case f.pushed != 0:
+			return page{to: "/config"}, nil
+		case f.result == nil, len(f.refusal.Reasons) > 0, status.NewestConfiguration() != f.base:
+			return previewed, nil
+		case f.result.LosesMail() && v.PostFormValue("accept_loss") == "":
+			s.previews.update(f.id, func(f *preview) {
+				f.failure = presenter.RefusalByError("It would lose mail, and you have not agreed to that.")
+			})
+			return previewed, nil
+		}
+		timeout, _ := time.ParseDuration(v.PostFormValue("confirm")) // without a duration, no confirmation is required
+		done, err := v.api.Push(ctx, api.PushRequest{Text: f.draft.Text, ConfirmSeconds: int64(timeout / time.Second), After: &f.base})
+		if errors.Is(err, api.ErrOutcomeUnknown) {
+			return draftErrorPage(http.StatusServiceUnavailable, f.draft, "The outcome is unknown", err.Error()), nil
+		}
+		if err != nil || done.Pushed.Number == 0 {
+			failure := refusalOf(done, err, s.o.SourcePositions(f.draft.Text))
+			s.previews.update(f.id, func(f *preview) { f.failure = failure })
+			return previewed, nil
+		}
+		s.previews.update(f.id, func(f *preview) { f.pushed = done.Pushed.Number })
+		return page{to: "/config"}, nil
+	})
+}

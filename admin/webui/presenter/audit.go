@@ -1,0 +1,115 @@
+package presenter
+
+import (
+	"net/url"
+	"strconv"
+	"strings"
+
+	"quorumta/admin/api"
+	"quorumta/mail"
+)
+
+// Audit is the data of the audit log page.
+type Audit struct {
+	Headline      Line
+	Days, Classes []Filter
+	// Day, Class and Query are the active filters.
+	Day, Class, Query string
+	Rows              []AuditRow
+	PageLinks         []Button
+	Note              Line
+}
+
+// AuditRow is one audit record. Day is a heading to show before it, or "".
+type AuditRow struct {
+	Day, Time, Node      string
+	User, Action, Detail Line
+	// Failed is the error, if the action failed.
+	Failed Line
+	// Unknown is set if the action may have taken effect despite the error.
+	Unknown bool
+}
+
+// auditDays lists the day filters with their URL values, button labels and headline wording.
+var auditDays = []struct{ day, button, description string }{{"", "All", ""}, {"today", "Today", " for today"}, {"yesterday", "Yesterday", " for yesterday"}}
+
+// auditClasses lists the class filters with their URL values and button labels.
+var auditClasses = []struct{ classes, button string }{{"", "Everything"}, {"admin,mail,denied,loss", "Actions"}, {"login,failed-login", "Logins"}, {"read", "Reads"}}
+
+// AuditOf builds the audit log page. day ("", "today" or "yesterday"), class and description are the filters that
+// were applied.
+func AuditOf(c Clock, day, class, description string, all *api.AuditResponse) Audit {
+	out := Audit{Day: day, Class: class, Query: description}
+	page := func(day, class string) string {
+		return "/audit?" + url.Values{"day": {day}, "class": {class}, "words": {description}}.Encode()
+	}
+	for _, x := range auditClasses {
+		out.Classes = append(out.Classes, Filter{Name: x.button, To: page(day, x.classes), Current: x.classes == class})
+	}
+	for _, d := range auditDays {
+		out.Days = append(out.Days, Filter{Name: d.button, To: page(d.day, class), Current: d.day == day})
+		if d.day == day {
+			out.Headline = Of("Audit log", d.description)
+		}
+	}
+	last := ""
+	for i := range all.Records {
+		row := auditRow(c, &all.Records[i])
+		if day := c.Day(all.Records[i].At.Time); day != last {
+			row.Day, last = day, day
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	if all.More {
+		out.PageLinks = []Button{{Name: "Show older", To: page(day, class) + "&before=" + escape(all.Records[len(all.Records)-1].At.UTC().Format(TimeInURL))}}
+	}
+	out.Note = Of("The audit log is replicated and cannot be edited. The keep.audit and keep.audit_size settings control its retention.")
+	if len(all.Missing) > 0 {
+		out.Note = Of("Results may be incomplete: ", Untrusted(strings.Join(all.Missing, "; ")), ". ", out.Note)
+	}
+	return out
+}
+
+// TimeInURL is the layout of times in URLs.
+const TimeInURL = "2006-01-02T15:04:05.000Z07:00"
+
+// auditRow formats one audit record.
+func auditRow(c Clock, a *api.AuditRecord) AuditRow {
+	row := AuditRow{Time: c.WithSeconds(a.At.Time), Node: a.Node, User: Of(Untrusted(a.By)), Action: Of(Quoted(a.Command()))}
+	if wording := a.Wording(); wording != "" {
+		row.Action = Of(wording)
+	}
+	var touched []Piece
+	for _, name := range a.Affected {
+		piece := Untrusted(name)
+		if id, err := mail.ParseMessageID(name); err == nil {
+			piece = NameLink(MessageURL(string(id)), name)
+		}
+		touched = append(touched, piece)
+	}
+	switch {
+	case a.Action == "queue resend" && len(touched) == 2 && a.Count < 2:
+		row.Action = Of(row.Action, " ", touched[0], " as ", touched[1])
+	case a.Class == "loss" && a.Count > 0:
+		row.Action = Of("Lost ", strconv.Itoa(a.Count), " audit records")
+	case strings.HasPrefix(a.Action, "queue ") && a.Action != "queue release --restored" && (a.Count > 1 || len(touched) == 0 && a.Error == "" && a.Class != "read"):
+		row.Action = Of(row.Action, " ", Messages(uint64(a.Count)))
+		if shown := touched[:min(len(touched), maxShownNames)]; len(shown) == a.Count && a.Count > 0 {
+			row.Action = Of(row.Action, ": ", joinList(maxShownNames, shown))
+		} else if len(shown) > 0 {
+			row.Action = Of(row.Action, ", including ", joinList(maxShownNames, shown))
+		}
+	case len(touched) > 0:
+		row.Action = Of(row.Action, " ", joinList(maxShownNames, touched))
+	}
+	if a.Reason != "" {
+		row.Action = Of(row.Action, ": ", Quoted(a.Reason))
+	}
+	if detail := strings.Trim(a.Arguments+"; "+strings.Join(a.Notes(), "; "), "; "); detail != "" {
+		row.Detail = Of(Untrusted(c.Localize(detail)))
+	}
+	if a.Error != "" {
+		row.Failed, row.Unknown = Of(Reported(a.Error)), a.Unknown
+	}
+	return row
+}

@@ -1,0 +1,66 @@
+package presenter
+
+import (
+	"cmp"
+	"time"
+
+	"quorumta/admin/api"
+)
+
+// Clients is the data of the clients page.
+type Clients struct {
+	// Notes say how much history the list is based on.
+	Notes []string
+	Rows  []ClientRow
+}
+
+// ClientRow is one client. Senders holds its most frequent senders, and MoreSenders the others.
+type ClientRow struct {
+	Address, Name, Login, Owner     Line
+	TLS, Messages, Recipients, Last string
+	Senders, MoreSenders            Line
+}
+
+// The limits of the clients page: its rows, and the senders of a row that are shown at once and on request.
+const (
+	maxClientRows    = 2000
+	maxShownSenders  = 3
+	maxFoldedSenders = 100
+)
+
+// ClientsOf builds the clients page.
+func ClientsOf(c Clock, list *api.ClientList) Clients {
+	var out Clients
+	for _, note := range list.Basis(time.UTC) {
+		out.Notes = append(out.Notes, c.Localize(note))
+	}
+	if len(list.Clients) > maxClientRows {
+		out.Notes = append(out.Notes, "Showing the busiest "+Count(maxClientRows)+" clients. The command quorumta clients lists all.")
+	}
+	for i := range list.Clients[:min(len(list.Clients), maxClientRows)] {
+		out.Rows = append(out.Rows, clientRow(c, &list.Clients[i]))
+	}
+	return out
+}
+
+// clientRow builds the row of a client.
+func clientRow(c Clock, m *api.MailClient) ClientRow {
+	row := ClientRow{
+		Address: Of("Local program"), Name: Of(Untrusted(m.Name)), Login: Of(Untrusted(cmp.Or(m.Credential(), "–"))),
+		TLS: m.TLSUse(), Messages: Count(m.Messages), Recipients: Count(m.Recipients), Last: c.At(m.Last.Time),
+	}
+	if m.Address != "" {
+		row.Address = Of(NameLink(SearchURL(Term("client", m.Address)), m.Address))
+	}
+	if m.Name == "" && m.Helo != "" {
+		row.Name = Of("HELO ", Untrusted(m.Helo))
+	}
+	row.Owner = Of(NameLink(SearchURL(Term("application", m.Owner)), m.Owner))
+	senders := make([]Piece, len(m.Senders))
+	for i, s := range m.Senders {
+		senders[i] = Untrusted(s.String())
+	}
+	shown := min(len(senders), maxShownSenders)
+	row.Senders, row.MoreSenders = joinList(shown, senders[:shown]), joinList(maxFoldedSenders, senders[shown:])
+	return row
+}

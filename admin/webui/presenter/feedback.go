@@ -1,0 +1,33 @@
+package presenter
+
+import "quorumta/admin/api"
+
+// addFeedback adds the row for a bounce or complaint that arrived after delivery.
+func (t *timelineBuilder) addFeedback(e *api.Event, subject Line) {
+	if e.AttemptDetails == nil {
+		return
+	}
+	var from Line
+	if attemptHost(e) != "" {
+		from = Of(", according to ", Untrusted(attemptHost(e)))
+	}
+	switch {
+	case e.Event == "complaint_received" && e.Recipient == "":
+		t.appendRow(e, complaint, Of("A recipient complained (", Quoted(e.FeedbackType), ")", from))
+	case e.Event == "complaint_received":
+		t.appendRow(e, complaint, Of(subject, " complained (", Quoted(e.FeedbackType), ")", from))
+	case e.FinalRecipient != "":
+		t.appendRow(e, bouncedLater, Of(subject, ", forwarded to ", Untrusted(e.FinalRecipient), ", was not delivered", from, ": ", replyText("", e.Reply)))
+	default:
+		t.appendRow(e, bouncedLater, Of(subject, " was not delivered", from, ": ", replyText("", e.Reply)))
+	}
+}
+
+// bouncedHeadline returns the headline and details for a message that bounced after delivery.
+func bouncedHeadline(bounced []*recipientState, delivered int) (head, more Line) {
+	head = Of("Bounced after delivery for ", Plural(uint64(len(bounced)), "recipient", "recipients"))
+	if len(bounced) == 1 {
+		head = Of("Bounced after delivery for ", Untrusted(bounced[0].address), ": ", bounced[0].failureReason())
+	}
+	return head, Of(deliveredNote(delivered), "The next hop accepted the message, but a bounce arrived later.")
+}

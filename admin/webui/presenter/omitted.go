@@ -1,0 +1,61 @@
+package presenter
+
+import (
+	"fmt"
+	"strings"
+
+	"quorumta/admin/api"
+)
+
+// addOmitted adds the recipients that were rejected or discarded in the message's transaction.
+func (m *Message) addOmitted(a *api.Acceptance) {
+	var list []Recipient
+	for _, x := range a.Omitted {
+		r := Recipient{Address: x.Address, State: refused}
+		if x.Reply == "" {
+			r.State = discarded
+		} else {
+			r.Security = append(r.Security, Of(Quoted(x.Reply)))
+		}
+		if strings.HasPrefix(x.Reply, "4") {
+			r.State = tempRejected
+		}
+		if x.Rule != "" {
+			r.Security = append(r.Security, Of("By the rule “", Untrusted(x.Rule), "”"))
+		}
+		list = append(list, r)
+	}
+	m.Recipients = append(list, m.Recipients...)
+	if note := omittedNote(a.Omitted, a.MoreOmitted); note != nil {
+		m.Detail = Of(endSentence(m.Detail), note, ".")
+	}
+}
+
+// omittedNote names the recipients that were rejected or discarded, and counts those that are not listed. It returns nil
+// if there are none.
+func omittedNote(list []api.OmittedRecipient, more int) (note Line) {
+	if len(list)+more == 0 {
+		return nil
+	}
+	note = Of("Not queued: ")
+	for i, x := range list[:min(len(list), maxShownNames)] {
+		if i > 0 {
+			note = Of(note, ", ")
+		}
+		note = Of(note, Untrusted(x.Address), " (", x.State, ")")
+	}
+	if more += max(len(list)-maxShownNames, 0); more > 0 {
+		note = Of(note, " and ", Count(uint64(more)), " more")
+	}
+	return note
+}
+
+// writeOmitted adds the recipients that were rejected or discarded to a customer summary.
+func writeOmitted(b *strings.Builder, a *api.Acceptance) {
+	for _, x := range a.Omitted {
+		fmt.Fprintf(b, "%s: %s\n", Visible(x.Address), describeOmission(x.Reply))
+	}
+	if a.MoreOmitted > 0 {
+		fmt.Fprintf(b, "Also not accepted for delivery: %s.\n", Plural(uint64(a.MoreOmitted), "more recipient", "more recipients"))
+	}
+}

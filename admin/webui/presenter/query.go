@@ -1,0 +1,127 @@
+package presenter
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"quorumta/internal/lazyregexp"
+)
+
+// kind holds the words around "messages" that describe a state, as in "3 failed messages" or "3 messages in
+// doubt".
+type kind struct{ before, after string }
+
+// kinds maps the states in a search to their wording.
+var kinds = map[string]kind{
+	"open": {"", " in the queue"}, "ended": {"completed ", ""}, "due": {"", " due now"}, "sending": {"", " being sent"}, "deferred": {"deferred ", ""},
+	"in-doubt": {"", " in doubt"}, "held": {"held ", ""}, "delivered": {"delivered ", ""}, "failed": {"failed ", ""}, "expired": {"expired ", ""},
+	"bounced": {"bounced ", ""}, "removed": {"removed ", ""},
+}
+
+// prepositions maps search keys to their wording in a headline. Keys with no wording are shown elsewhere on
+// the page.
+var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " from user ", "api-key": " from API key ", "app": " from application ", "since": "", "until": ""}
+
+var clock = lazyregexp.New(`^\d{1,2}:\d\d$`)
+
+// describeSearch returns the headline wording of a query: the kind of messages and a phrase for the other
+// terms. Terms that it cannot word are quoted as typed.
+func describeSearch(query string) (k kind, subject Line) {
+	if strings.Contains(query, `"`) {
+		return k, Of(" matching ", Untrusted(query))
+	}
+	var rest []string
+	for _, word := range strings.Fields(query) {
+		key, value, _ := strings.Cut(word, ":")
+		before, plain := prepositions[key]
+		switch one, known := kinds[value]; {
+		case key == "is" && known && k == kind{}:
+			k = one
+		case clock.MatchString(word):
+			subject = Of(subject, " around ", word)
+		case !plain || value == "":
+			rest = append(rest, word)
+		case before != "":
+			subject = Of(subject, before, Untrusted(value))
+		}
+	}
+	if len(rest) > 0 {
+		subject = Of(" matching ", Untrusted(strings.Join(rest, " ")), subject)
+	}
+	return k, subject
+}
+
+// DescribeQuery returns a phrase for the messages that a query matches, such as "the held messages to example.com".
+func DescribeQuery(query string) Line {
+	k, subject := describeSearch(query)
+	return Of("the ", k.before, "messages", k.after, subject)
+}
+
+// countPhrase is like DescribeQuery, but with the count n, as in "3 held messages".
+func countPhrase(n uint64, query string) Line {
+	k, subject := describeSearch(query)
+	number, noun := Count(n), "messages"
+	switch n {
+	case 0:
+		number, noun = "No", "messages"
+	case 1:
+		noun = "message"
+	}
+	return Of(number, " ", k.before, noun, k.after, subject)
+}
+
+// interpretedTime matches a time in the interpretation of a query. The end of a range omits the date of its start.
+var interpretedTime = lazyregexp.New(`(\d{4}-\d\d-\d\d )?(\d\d:\d\d)`)
+
+// searchedFor says how a query was interpreted, including partial matches, with its times in the form of Clock.At.
+func searchedFor(c Clock, interpretation []string) Line {
+	var terms []string
+	words := -1 // the index of the term that lists the words that may match any field
+	for _, term := range interpretation {
+		text, isText := strings.CutPrefix(strings.TrimPrefix(term, "local-part, login, "), "subject or reply with ")
+		if isText && len(text) > len(`"a"`) && strings.ContainsFunc(text, unicode.IsLetter) { // see syntax.Term.MayBePartial
+			if words >= 0 {
+				terms[words] += " and " + text
+				continue
+			}
+			words = len(terms)
+			term = "address, domain, login, application, client, subject or reply with " + text
+		}
+		before, after, _ := strings.Cut(" "+term, " on ")
+		if day, err := time.ParseInLocation("2006-01-02 15", after+" 12", c.Zone); err == nil { // some days have no midnight
+			term = strings.TrimSpace(before + " on " + c.date(day))
+		}
+		date := ""
+		terms = append(terms, interpretedTime.ReplaceAllStringFunc(term, func(found string) string {
+			m := interpretedTime.FindStringSubmatch(found)
+			date = cmp.Or(m[1], date)
+			t, err := time.ParseInLocation("2006-01-02 15:04", date+m[2], c.Zone)
+			if err != nil {
+				return found
+			}
+			return c.At(t)
+		}))
+	}
+	return Of("Searched for: ", Untrusted(strings.Join(terms, "; ")))
+}
+
+// periodTerm matches the interpretation of a term that gives a time.
+var periodTerm = lazyregexp.New(`^(not )?(accepted )?(since|before|on|from) \d{4}-`)
+
+// findPeriod returns the range of typed words from the first time to the last, which is empty if there is none. It
+// relies on every other term being one word.
+func findPeriod(typed, interpretation []string) (start, end int) {
+	start = slices.IndexFunc(interpretation, periodTerm.MatchString)
+	for i, term := range interpretation {
+		if periodTerm.MatchString(term) {
+			end = len(typed) - len(interpretation[i+1:])
+		}
+	}
+	if start < 0 || end <= start {
+		return 0, 0
+	}
+	return start, end
+}

@@ -1,0 +1,488 @@
+package presenter
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/admin/api"
+	"quorumta/internal/netutil"
+)
+
+// Site is the data of one destination's page.
+type Site struct {
+	Headline, Detail Line
+	Actions          []Button
+	Replies          []Replies
+	// Sample says which messages Replies is based on, if not all of them.
+	Sample string
+	// NoReplies is shown if there are no replies.
+	NoReplies Line
+	Day       *Chart
+	Hosts     []Host
+	Limits    []Limit
+	Rules     Line
+	Overrides []Line
+}
+
+// Replies is a group of messages with the same last reply.
+type Replies struct {
+	State       State
+	Text, Hosts Line
+	Times       Line
+	Last        string
+}
+
+// Host is one host of a destination, or one of several destinations on a host.
+type Host struct {
+	Name  Line
+	State State
+}
+
+// Limit is one node's connections and queued mail for a destination.
+type Limit struct {
+	Node, Connections, Waiting, Unavailable string
+	// Site names the destination if the page has several.
+	Site Line
+}
+
+// SiteInput is the input of a destination's page.
+type SiteInput struct {
+	Name string
+	// Term is the search term for all its mail, by recipient domain or by the host that was tried.
+	Term string
+	// Nodes is each node's state for it, and Open the search result for its queued mail.
+	Nodes SitesByNode
+	Open  *api.Search
+	// host is the host in Term, if it has one. shared is set if other destinations use that host too.
+	host   string
+	shared bool
+	// hops holds the keys of the next hops that the page describes. hopName selects their waiting mail, and is "" if no
+	// name selects all of them.
+	hops    []string
+	hopName string
+	// Latest and Outcomes are set if the name is a domain. Latest is the search result for its mail of the last
+	// day. Backlog covers all domains.
+	Latest   *api.Search
+	Outcomes *api.OutcomeList
+	Backlog  *api.Backlog
+	// Day holds the statistics of the last 24 hours.
+	Day *api.Chart
+}
+
+// UseHost makes the page describe the destinations in k.Nodes instead of a domain. all holds every
+// destination.
+func (k *SiteInput) UseHost(all SitesByNode) {
+	k.host, k.Latest, k.Outcomes = k.Name, nil, nil
+	if sites := k.Nodes.merged().Sites; len(sites) > 0 {
+		x := &sites[0]
+		if len(x.Hosts) > 0 && !slices.Contains(x.Hosts, k.Name) { // the name is a key, a provider or a host with a port
+			k.host = x.Hosts[0]
+			if last := x.LastFailure(); last != nil {
+				k.host = cmp.Or(last.Host, k.host)
+			}
+		}
+		k.shared = len(sites) == 1 && indexSites(all.merged().Sites).sharesHost(x)
+	} else if hosts := netutil.NextHopHosts(k.Name); len(hosts) > 0 {
+		if name, _, err := net.SplitHostPort(hosts[0]); err == nil {
+			k.host = name
+		}
+	}
+	k.Term = Term("host", k.host)
+	k.findHops(all)
+}
+
+// findHops sets k.hops and k.hopName. all holds every destination.
+func (k *SiteInput) findHops(all SitesByNode) {
+	for _, x := range k.Nodes.merged().Sites {
+		k.hops = append(k.hops, netutil.NextHopKey(x.Key))
+	}
+	known := api.WithWaitingHops(all.merged().Sites, waitingOf(k.Backlog))
+	for i := range known {
+		if netutil.NextHopMatches(known[i].Key, k.Name) {
+			k.hops = append(k.hops, netutil.NextHopKey(known[i].Key))
+		}
+	}
+	slices.Sort(k.hops)
+	k.hops = slices.Compact(k.hops)
+	k.hopName = k.Name
+	if len(k.hops) == 1 {
+		k.hopName = netutil.NextHopLabel(k.hops[0])
+		if slices.ContainsFunc(known, func(x api.Site) bool {
+			return netutil.NextHopMatches(x.Key, k.hopName) && netutil.NextHopKey(x.Key) != k.hops[0]
+		}) {
+			k.hopName = k.hops[0]
+		}
+	} else if slices.ContainsFunc(k.hops, func(hop string) bool { return !netutil.NextHopMatches(hop, k.Name) }) {
+		k.hopName = ""
+	}
+}
+
+// IsNextHop reports whether the name is that of a destination, or of a next hop for which mail waits.
+func (k *SiteInput) IsNextHop() bool {
+	w := waitingOf(k.Backlog)
+	return k.Nodes.HasMatch() || w != nil && slices.ContainsFunc(w.Hops, func(h api.HopBacklog) bool { return netutil.NextHopMatches(h.Key, k.Name) })
+}
+
+// NextHops returns the keys of the next hops that the domain's mail waits for, as far as they are known.
+func (k *SiteInput) NextHops() []string { return k.domainBacklog().NextHops }
+
+// ChartRequest returns the request for the page's chart.
+func (k *SiteInput) ChartRequest() api.ChartRequest {
+	return api.ChartRequest{Of: k.NameKind(), Name: cmp.Or(k.host, k.Name), Last: "day"}
+}
+
+// NameKind returns "domain" or "host", depending on how the name is interpreted.
+func (k *SiteInput) NameKind() string {
+	if k.host != "" {
+		return "host"
+	}
+	return "domain"
+}
+
+// OpenQuery returns the search query for the queued mail on the page.
+func (k *SiteInput) OpenQuery() string {
+	if k.hopName != "" {
+		return Term("hop", k.hopName)
+	}
+	return k.Term + " is:open"
+}
+
+// domainBacklog returns the backlog of the domain, which is zero if it is not known.
+func (k *SiteInput) domainBacklog() api.DomainBacklog {
+	if k.Backlog != nil {
+		if i := slices.IndexFunc(k.Backlog.Domains, func(w api.DomainBacklog) bool { return strings.EqualFold(w.Domain, k.Name) }); i >= 0 {
+			return k.Backlog.Domains[i]
+		}
+	}
+	return api.DomainBacklog{}
+}
+
+// idleHeadline returns the headline for a page without queued mail or a failing destination. It says that mail
+// is accepted only if recent mail was delivered.
+func idleHeadline(k *SiteInput, name Piece, sites []api.Site) Line {
+	if k.Open == nil || len(k.Open.Missing) > 0 {
+		return Of("Information about ", name, " is currently incomplete")
+	}
+	var last api.Outcomes
+	if k.Outcomes != nil {
+		for _, h := range k.Outcomes.Hours {
+			last = cmp.Or(h.Outcomes, last)
+		}
+	}
+	hostIs := func(state api.SiteState) bool {
+		return k.NameKind() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == state })
+	}
+	switch run := failedRun(k.Latest); {
+	case hostIs(api.SiteRejecting), run >= api.MinConsecutiveFailures, last.Delivered == 0 && last.Failed+last.Expired+uint64(run) > 0:
+		return Of("Recent mail to ", name, " failed")
+	case hostIs(api.SiteUnknown):
+		return unknownHeadline(Of(name))
+	case hostIs(api.SiteHealthy), last.Delivered > 0:
+		return Of(name, " is accepting mail")
+	}
+	return Of("No mail is queued for ", name)
+}
+
+// failedRun returns how many of the newest messages in a search result, which may be nil, have failed since
+// the last one that was delivered.
+func failedRun(s *api.Search) (n int) {
+	for i := 0; s != nil && i < len(s.Messages) && s.Messages[i].State != "delivered"; i++ {
+		if hasFailedState(&s.Messages[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// hasFailedState reports whether a message was rejected or has expired.
+func hasFailedState(m *api.Found) bool { return m.State == "failed" || m.State == "expired" }
+
+// pageProblem returns the destination whose problem the page reports, or nil. A domain is affected if its
+// destination is failing, but not by replies to the recipients of other domains.
+func pageProblem(k *SiteInput, sites []api.Site) *api.Site {
+	for i := range sites {
+		if x := &sites[i]; isFailing(x) || k.NameKind() == "host" && x.IsProblem() {
+			return x
+		}
+	}
+	return nil
+}
+
+// SiteOf builds a destination's page. may is whether the user can perform actions.
+func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
+	all := k.Nodes.merged()
+	all.Suspensions = slices.DeleteFunc(slices.Clone(all.Suspensions), func(o api.SiteSuspension) bool { return o.Subject != "site" && o.Subject != "domain" })
+	name, problem := Untrusted(SiteName(k.Name)), pageProblem(k, all.Sites)
+	out := Site{Headline: idleHeadline(k, name, all.Sites), Limits: limitRows(k.Nodes, all.Sites), Overrides: describeOverrides(c, all)}
+	out.Hosts, out.Rules = hostRows(c, all.Sites)
+	hasMail := k.Open != nil && len(k.Open.Messages) > 0
+	deferrals := groupReplies(c, k.Open, k.OpenQuery(), deferred, func(*api.Found) bool { return true })
+	out.Replies, out.NoReplies = append(deferrals, rejectionRows(c, k, all.Sites)...), Of("No mail has recently been deferred or rejected here.")
+	if k.NameKind() == "host" && problem == nil && len(deferrals) == 0 {
+		out.Replies = append(pastDeferralRows(c, all.Sites), out.Replies...)
+	}
+	if k.Open != nil && k.Open.Cursor != "" || k.Latest != nil && k.Latest.Cursor != "" {
+		out.Sample = "Based on the latest 100 messages."
+	}
+	limiting := slices.ContainsFunc(all.Sites, func(x api.Site) bool { return x.State() == api.SiteLimiting })
+	switch {
+	case len(all.Suspensions) > 0:
+		out.Headline = Of("Mail to ", name, " is suspended")
+	case len(all.Reroutes) > 0 && problem == nil:
+		out.Headline = Of("Mail to ", name, " is rerouted")
+	case problem != nil:
+		if k.NameKind() == "host" && len(all.Sites) > 1 {
+			name = Untrusted(indexSites(all.Sites).name(problem))
+		}
+		out.Headline = Of(name, " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
+	case limiting:
+		out.Headline = Of(name, " is limiting our rate")
+	case hasMail && len(deferrals) == 0 && isDelivering(all.Sites):
+		out.Headline = Of("Mail is being delivered to ", name)
+	case hasMail:
+		out.Headline = Of("Mail waits for ", name)
+	}
+	var failing *api.Site
+	if problem != nil && isFailing(problem) {
+		host, reply, _ := strings.Cut(problem.Reason, ": ")
+		failing, out.NoReplies = problem, Of("No host is available. The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
+	}
+	out.Detail = siteDetails(c, k, failing)
+	if problem != nil {
+		out.Detail = Of(out.Detail, " ", siteAdvice(problem))
+	} else if limiting {
+		out.Detail = Of(out.Detail, " ", api.RateLimitAdvice)
+	}
+	out.Actions = siteButtons(k, all, canOperate)
+	if !k.shared { // the statistics have hosts without ports
+		out.Day = dayChart(c, k.NameKind(), k.Day)
+	}
+	return out
+}
+
+// isDelivering reports whether the last result at one of the destinations was a delivery.
+func isDelivering(sites []api.Site) bool {
+	return slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == api.SiteHealthy })
+}
+
+// hostRows returns the hosts of a single destination, or a link to each of several, and a sentence about the
+// rules that limit them.
+func hostRows(c Clock, sites []api.Site) (rows []Host, rules Line) {
+	index := indexSites(sites)
+	for i := range sites {
+		x := &sites[i]
+		state, _ := siteState(c, x)
+		if len(sites) > 1 || len(x.Hosts) < 2 {
+			rows = append(rows, Host{Of(index.link(x)), state})
+		} else {
+			for _, h := range x.Hosts {
+				rows = append(rows, Host{Of(Untrusted(h)), state})
+			}
+		}
+		if len(x.Rules) > 0 {
+			rules = Of("Limits set by rules: ", Untrusted(strings.Join(x.Rules, ", ")), ".")
+		}
+	}
+	return rows, rules
+}
+
+// limitRows returns a row for each node that uses the destination or did not respond.
+func limitRows(nodes SitesByNode, all []api.Site) (rows []Limit) {
+	index := indexSites(all)
+	for _, node := range slices.Sorted(maps.Keys(nodes)) {
+		if nodes[node] == nil {
+			rows = append(rows, Limit{Node: node, Unavailable: "not responding"})
+			continue
+		}
+		for i := range nodes[node].Sites {
+			x := &nodes[node].Sites[i]
+			row := Limit{Node: node, Connections: formatConnections(x), Waiting: Count(uint64(x.Waiting))}
+			if len(all) > 1 {
+				row.Site = Of(Untrusted(index.name(x)))
+			}
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// siteDetails says how much mail is queued for a destination and when it is tried next.
+func siteDetails(c Clock, k *SiteInput, failing *api.Site) Line {
+	l := domainDetails(c, k)
+	if k.NameKind() == "host" {
+		l = hopDetails(c, k)
+	}
+	if failing != nil && failing.Suspended != nil {
+		l = Of(l, " One message will be tried ", c.In(failing.Suspended.Time), "; if it succeeds, the rest follow.")
+	}
+	return l
+}
+
+// noQueuedMail and unknownQueuedMail describe a destination without a count.
+const noQueuedMail, unknownQueuedMail = "No messages are queued for this destination.", "The amount of queued mail is currently unknown."
+
+// hopDetails says how much mail waits for each of the page's next hops.
+func hopDetails(c Clock, k *SiteInput) (l Line) {
+	w := waitingOf(k.Backlog)
+	hops := k.hops
+	if len(hops) == 0 {
+		hops = []string{k.Name}
+	}
+	unknown := false
+	for _, hop := range hops {
+		amount := w.ForHop(hop)
+		if amount.Messages == 0 {
+			unknown = unknown || amount.AtLeast
+			continue
+		}
+		if len(l) > 0 {
+			l = Of(l, " ")
+		}
+		l = Of(l, describeAmount(amount))
+		if len(hops) > 1 {
+			l = Of(l, " for ", NameLink(SiteURL(hop), SiteName(hop)))
+		}
+		l = Of(l, ", the oldest for ", c.Ago(w.Hop(hop).Oldest.Time), ".")
+	}
+	switch {
+	case len(l) == 0 && unknown:
+		l = Of(unknownQueuedMail)
+	case len(l) == 0:
+		l = Of(noQueuedMail)
+	}
+	if w != nil {
+		l = Of(l, incompleteNote(w.Missing))
+	}
+	return Of(l, backlogAgeNote(c, k.Backlog))
+}
+
+// domainDetails says how much mail is queued for a domain.
+func domainDetails(c Clock, k *SiteInput) Line {
+	if k.Open == nil {
+		return Of(unknownQueuedMail)
+	}
+	n := uint64(len(k.Open.Messages))
+	var l Line
+	switch w := k.domainBacklog(); {
+	case n == 0 && len(k.Open.Missing) > 0:
+		l = Of(unknownQueuedMail)
+	case n == 0:
+		l = Of(noQueuedMail)
+	case k.Open.Cursor == "":
+		l = Of(describeAmount(api.WaitingCount{Messages: n, AtLeast: len(k.Open.Missing) > 0}), ", the oldest for ", c.Ago(k.Open.Messages[n-1].At.Time), ".")
+	case w.Recipients > 0:
+		l = Of("Mail for ", Plural(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, k.Backlog))
+	default:
+		l = Of("More than ", Messages(n), " are queued.")
+	}
+	return Of(l, incompleteNote(k.Open.Missing))
+}
+
+// incompleteNote names the shards that are missing from a result, or returns nil if none is.
+func incompleteNote(missing []string) Line {
+	if len(missing) == 0 {
+		return nil
+	}
+	return Of(" Results may be incomplete: ", Untrusted(strings.Join(missing, "; ")), ".")
+}
+
+// siteButtons returns the actions and links of a destination's page.
+func siteButtons(k *SiteInput, all *api.Sites, canOperate bool) (actions []Button) {
+	isDomain := k.NameKind() == "domain"
+	hasMail := k.Open != nil && len(k.Open.Messages) > 0 && (isDomain || k.hopName != "")
+	query := escape(k.OpenQuery())
+	if canOperate {
+		if hasMail {
+			actions = append(actions, Button{Name: "Retry now…", To: "/act/retry?q=" + query})
+		}
+		actions = append(actions, suspensionButtons(k.Name, all.Suspensions)...)
+		if isDomain && !strings.ContainsAny(k.Name, " :") {
+			actions = append(actions, Button{Name: "Reroute…", To: SiteURL(k.Name) + "/reroute"})
+		} else if hasMail {
+			actions = append(actions, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
+		}
+		if len(all.Reroutes) > 0 {
+			actions = append(actions, Button{Name: "Undo reroute…", To: SiteURL(all.Reroutes[0].Domain) + "/reroute?undo=1"})
+		}
+		if host := capturedHost(k, all.Sites); host != "" {
+			actions = append(actions, Button{Name: "Transcript…", To: captureFormURL("next-hop", host)})
+		}
+	}
+	switch {
+	case hasMail && (k.Open.Cursor != "" || len(k.Open.Missing) > 0):
+		actions = append(actions, Button{Name: "View messages", To: "/messages?q=" + query})
+	case hasMail:
+		actions = append(actions, Button{Name: "View " + Messages(uint64(len(k.Open.Messages))), To: "/messages?q=" + query})
+	}
+	return append(actions, Button{Name: "Charts", To: ChartsURL(k.NameKind(), k.ChartRequest().Name, "day")})
+}
+
+// suspensionButtons returns a button that ends each of the suspensions on the page of name and, unless one of them
+// is for that name or the page's next hop, a button that starts one.
+func suspensionButtons(name string, all []api.SiteSuspension) (buttons []Button) {
+	suspended := false
+	for _, o := range all {
+		b := Button{Name: "Resume…", To: resumeURL(o)}
+		isOwn := strings.EqualFold(o.Name, name) || (o.Subject == "site" && (netutil.NextHopMatches(name, o.Name) || netutil.NextHopMatches(o.Name, name)))
+		if !isOwn || len(all) > 1 {
+			b.Name = "Resume " + Visible(SiteName(o.Name)) + "…"
+		}
+		suspended = suspended || isOwn
+		if !slices.Contains(buttons, b) {
+			buttons = append(buttons, b)
+		}
+	}
+	if !suspended {
+		buttons = append(buttons, Button{Name: "Suspend…", To: SiteURL(name) + "/suspend"})
+	}
+	return buttons
+}
+
+// capturedHost returns the host whose sessions carry the page's mail, or "" if none is known.
+func capturedHost(k *SiteInput, sites []api.Site) string {
+	if k.host != "" {
+		return k.host
+	}
+	if len(sites) > 0 && len(sites[0].Hosts) > 0 {
+		return sites[0].Hosts[0]
+	}
+	if k.Latest != nil {
+		if i := slices.IndexFunc(k.Latest.Messages, func(m api.Found) bool { return m.Host != "" }); i >= 0 {
+			return k.Latest.Messages[i].Host
+		}
+	}
+	return ""
+}
+
+// describeOverrides describes a destination's suspensions, routing overrides and adaptive throttling.
+func describeOverrides(c Clock, s *api.Sites) (all []Line) {
+	for _, o := range s.Suspensions {
+		all = append(all, Of(describeSuspended(o), " has been suspended ", describeSuspension(c, o)))
+	}
+	for i := range s.Reroutes {
+		all = append(all, Of("Rerouted ", describeReroute(c, &s.Reroutes[i])))
+	}
+	for _, x := range s.Throttles {
+		var subject struct {
+			Rule  string  `json:"Rule"`
+			Reply string  `json:"Reply"`
+			Avoid string  `json:"Avoid"`
+			Scale float64 `json:"Scale"`
+		}
+		_ = json.Unmarshal(x.Details, &subject)
+		l := Of("Throttled by the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
+		switch {
+		case subject.Avoid != "":
+			l = Of("Not sending from source ", Untrusted(subject.Avoid), " ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
+		case subject.Scale > 0 && subject.Reply == "":
+			l = Of("Delivery is going well: limits have been at ", strconv.Itoa(int(100*subject.Scale)), "% of those in the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time))
+		}
+		all = append(all, l)
+	}
+	return all
+}

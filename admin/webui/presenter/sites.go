@@ -1,0 +1,189 @@
+package presenter
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/internal/netutil"
+)
+
+// SitesByNode maps node names to their destination state. The value is nil for a node that did not respond.
+type SitesByNode map[string]*api.Sites
+
+// merged combines the state of all nodes, as api.MergeSites does.
+func (e SitesByNode) merged() *api.Sites {
+	out := &api.Sites{Sites: api.MergeSites(e)}
+	for _, node := range slices.Sorted(maps.Keys(e)) {
+		s := e[node]
+		if s == nil {
+			continue
+		}
+		if len(out.Suspensions) == 0 {
+			out.Suspensions = s.Suspensions // the same on all nodes
+		}
+		if len(out.Reroutes) == 0 {
+			out.Reroutes = s.Reroutes
+		}
+		if len(out.Throttles) == 0 {
+			out.Throttles = s.Throttles
+		}
+	}
+	return out
+}
+
+// isFailing reports whether a destination for which mail is waiting cannot be used, whether or not it is suspended.
+func isFailing(x *api.Site) bool {
+	unsuspended := *x
+	unsuspended.MailSuspended = false
+	return unsuspended.State() == api.SiteFailing
+}
+
+// siteIndex names destinations so that they can be told apart. The zero value knows no destination.
+type siteIndex struct {
+	// byName and byHost hold the keys of the destinations with each hostList and each host.
+	byName, byHost map[string][]string
+}
+
+// indexSites returns an index of the destinations.
+func indexSites(all []api.Site) siteIndex {
+	index := siteIndex{byName: map[string][]string{}, byHost: map[string][]string{}}
+	for i := range all {
+		x := &all[i]
+		name := hostList(x)
+		index.byName[name] = append(index.byName[name], x.Key)
+		for _, host := range x.Hosts {
+			index.byHost[host] = append(index.byHost[host], x.Key)
+		}
+	}
+	return index
+}
+
+// hasOtherKey reports whether keys includes a destination other than x.
+func hasOtherKey(keys []string, x *api.Site) bool {
+	return slices.ContainsFunc(keys, func(key string) bool { return key != x.Key })
+}
+
+// name returns a display name for a destination: its first two hosts, with their ports unless those are 25. If
+// another destination has the same hosts, it adds the transport or, if that is the same too, all settings.
+func (index siteIndex) name(x *api.Site) string {
+	name := hostList(x)
+	if !hasOtherKey(index.byName[name], x) {
+		return name
+	}
+	transport := netutil.NextHopTransport(x.Key)
+	if slices.ContainsFunc(index.byName[name], func(key string) bool { return key != x.Key && netutil.NextHopTransport(key) == transport }) {
+		_, settings, _ := strings.Cut(x.Key, " ")
+		return name + " (" + settings + ")"
+	}
+	return name + " (transport " + transport + ")"
+}
+
+// SiteName returns the display name for a name that may be the key of a destination.
+func SiteName(name string) string {
+	if !strings.Contains(name, " ") {
+		return name
+	}
+	return hostList(&api.Site{Key: name})
+}
+
+// hostList formats the first two hosts of a destination.
+func hostList(x *api.Site) string {
+	first, _, _ := strings.Cut(x.Key, " ")
+	if first == "accept" { // a transport without hosts
+		return cmp.Or(strings.Join(x.Hosts, ", "), x.Key)
+	}
+	hosts := strings.FieldsFunc(first, func(r rune) bool { return r == ',' || r == '|' })
+	for i := range hosts {
+		hosts[i] = strings.TrimSuffix(hosts[i], ":25")
+	}
+	if len(hosts) > 2 {
+		return strings.Join(hosts[:2], ", ") + ", …"
+	}
+	return strings.Join(hosts, ", ")
+}
+
+// sharesHost reports whether another destination has a host in common with x.
+func (index siteIndex) sharesHost(x *api.Site) bool {
+	return slices.ContainsFunc(x.Hosts, func(host string) bool { return hasOtherKey(index.byHost[host], x) })
+}
+
+// page returns the path of a destination's page. It is named after the first host if that identifies the
+// destination, and after the key if not.
+func (index siteIndex) page(x *api.Site) string {
+	if len(x.Hosts) > 0 && x.Hosts[0] != "" && !strings.Contains(hostList(x), ":") && !index.sharesHost(x) {
+		return SiteURL(x.Hosts[0])
+	}
+	return SiteURL(x.Key)
+}
+
+// link returns a link to a destination's page.
+func (index siteIndex) link(x *api.Site) Piece { return NameLink(index.page(x), index.name(x)) }
+
+// SiteLink returns a link to a destination's page. others lists the destinations to distinguish it from.
+func SiteLink(x *api.Site, others []api.Site) Piece { return indexSites(others).link(x) }
+
+// waitingOf returns the waiting mail of a backlog, or nil. b may be nil.
+func waitingOf(b *api.Backlog) *api.WaitingMail {
+	if b == nil {
+		return nil
+	}
+	return b.Waiting
+}
+
+// describeAmount returns a sentence such as "At least 1,200 messages wait", without a final period.
+func describeAmount(a api.WaitingCount) string {
+	text := strings.Replace(a.String(), strconv.FormatUint(a.Messages, 10), Count(a.Messages), 1)
+	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+// backlogAgeNote says when a backlog was counted, or returns nil if that was less than five seconds ago.
+func backlogAgeNote(c Clock, b *api.Backlog) Line {
+	const fresh = 5 * time.Second
+	if b == nil {
+		return nil
+	}
+	asOf := b.AsOf
+	if b.Waiting != nil {
+		asOf = earlier(asOf, b.Waiting.AsOf)
+	}
+	if asOf == nil || c.Now.Sub(asOf.Time) < fresh {
+		return nil
+	}
+	return Of(" Queued mail was counted at ", c.WithSeconds(asOf.Time), ".")
+}
+
+// unresponsiveNote names the nodes that did not respond, or returns nil if all did.
+func (e SitesByNode) unresponsiveNote() Line {
+	var all []Piece
+	for _, node := range slices.Sorted(maps.Keys(e)) {
+		if e[node] == nil {
+			all = append(all, Piece{Text: node})
+		}
+	}
+	switch len(all) {
+	case 0:
+		return nil
+	case 1:
+		return Of(all[0], " is not responding, so its data is missing.")
+	}
+	return Of(joinList(9, all), " are not responding, so their data is missing.")
+}
+
+// HasMatch reports whether any node has a matching destination.
+func (e SitesByNode) HasMatch() bool { return len(e.merged().Sites) > 0 }
+
+// MergeOverrides adds the suspensions from others to each node's state, and replaces its routing overrides with
+// theirs.
+func (e SitesByNode) MergeOverrides(others SitesByNode) {
+	more := others.merged()
+	for _, s := range e {
+		if s != nil {
+			s.Suspensions, s.Reroutes = append(slices.Clip(s.Suspensions), more.Suspensions...), more.Reroutes
+		}
+	}
+}

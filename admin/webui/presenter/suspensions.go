@@ -1,0 +1,87 @@
+package presenter
+
+import (
+	"cmp"
+	"strings"
+
+	"quorumta/admin/api"
+)
+
+// suspensionIssues lists the suspensions, with the mail that waits for them, and the routing overrides. w may be nil.
+func suspensionIssues(c Clock, s *api.Sites, w *api.WaitingMail, canOperate bool) (all []Issue) {
+	for _, o := range s.Suspensions {
+		t := Issue{
+			Class: "held", Title: Of(describeSuspended(o), " has been suspended"), Text: Of(" ", describeSuspension(c, o)),
+			Advice: Of(describeAmount(w.ForSuspension(o)), ". Its mail stays queued until it is resumed."), Link: Of(TextLink(SiteURL(o.Name), "View destination")),
+		}
+		if o.Until != nil {
+			t.Advice = Of(describeAmount(w.ForSuspension(o)), ". Delivery resumes automatically ", c.In(o.Until.Time), ".")
+		}
+		switch {
+		case o.Subject == "site" || o.Subject == "domain" && !canOperate: // keep the link to the destination
+		case canOperate:
+			t.Link = Of(TextLink(resumeURL(o), "Resume…"))
+		default:
+			t.Link = Of(TextLink(SearchURL(Term(subjectLabels[o.Subject].key, o.Name)+" is:open"), "View messages"))
+		}
+		if o.Reason == "" {
+			t.Text = Of(t.Text, ".")
+		}
+		all = append(all, t)
+	}
+	return append(all, rerouteIssues(c, s)...)
+}
+
+// describeSuspended returns a phrase such as "Mail from user NAME".
+func describeSuspended(o api.SiteSuspension) Line {
+	if o.Subject == "site" {
+		return Of("Mail to destination ", Untrusted(SiteName(o.Name)))
+	}
+	return Of(cmp.Or(subjectLabels[o.Subject].description, "Mail to "), Untrusted(o.Name))
+}
+
+// describeSuspension describes a suspension's author, period and reason.
+func describeSuspension(c Clock, o api.SiteSuspension) Line {
+	l := Of("by ", Untrusted(o.By), " ", c.Since(o.At.Time))
+	if o.Until != nil {
+		l = Of(l, ", until ", c.At(o.Until.Time))
+	}
+	if o.Reason != "" {
+		l = Of(l, ": ", Quoted(o.Reason))
+	}
+	return l
+}
+
+// resumeURL returns the path of the page that ends a suspension.
+func resumeURL(o api.SiteSuspension) string {
+	if o.Subject == "site" {
+		return SiteURL(o.Name) + "/resume"
+	}
+	return SuspensionURL(o.Subject, o.Name, "resume")
+}
+
+// rerouteIssues returns an issue for each routing override.
+func rerouteIssues(c Clock, s *api.Sites) (all []Issue) {
+	for i := range s.Reroutes {
+		r := &s.Reroutes[i]
+		all = append(all, Issue{
+			Class: "held", Title: Of("Mail to ", Untrusted(r.Domain), " has been rerouted"), Text: Of(" ", describeReroute(c, r)), Link: Of(TextLink(SiteURL(r.Domain), "View destination")),
+		})
+	}
+	return all
+}
+
+// describeReroute describes a routing override: its hosts, author, period and reason.
+func describeReroute(c Clock, r *api.Reroute) Line {
+	l := Of("to ", Untrusted(strings.Join(r.Hosts, ", ")), " by ", Untrusted(r.By))
+	if r.At != nil {
+		l = Of(l, " ", c.Since(r.At.Time))
+	}
+	if r.Until != nil {
+		l = Of(l, ", until ", c.At(r.Until.Time))
+	}
+	if r.Reason != "" {
+		l = Of(l, ": ", Quoted(r.Reason))
+	}
+	return l
+}

@@ -1,0 +1,210 @@
+package presenter
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/mail"
+)
+
+// TimelineRow is one entry of a timeline.
+type TimelineRow struct {
+	At time.Time
+	// Time is At formatted. Day is a heading to show before the row, or "".
+	Time, Day string
+	State     State
+	Text      Line
+	Node      string
+}
+
+// timelineBuilder turns a history into rows.
+type timelineBuilder struct {
+	clock         Clock
+	id            mail.MessageID
+	expandRepeats bool
+	rows          []TimelineRow
+	// same holds the last deferral of each set of recipients, to collapse repeats.
+	same map[string]*repeated
+	// lastNode is the node that made the latest attempt.
+	lastNode string
+}
+
+// repeated tracks a deferral that recurs with the same reply.
+type repeated struct {
+	key   string
+	row   int // index of the row for the repeats, or -1
+	times uint64
+	since time.Time
+}
+
+// Timeline returns a message's history as rows, oldest first. Repeated deferrals are collapsed unless expandRepeats is
+// set.
+func Timeline(c Clock, id mail.MessageID, history []api.Event, expandRepeats bool) []TimelineRow {
+	t := &timelineBuilder{clock: c, id: id, expandRepeats: expandRepeats, same: map[string]*repeated{}}
+	for i := 0; i < len(history); {
+		n := groupLength(history[i:])
+		t.addRow(history[i : i+n])
+		i += n
+	}
+	slices.SortStableFunc(t.rows, func(a, b TimelineRow) int { return a.At.Compare(b.At) })
+	day := ""
+	for i := range t.rows {
+		r := &t.rows[i]
+		r.Time = c.WithSeconds(r.At)
+		if d := c.Day(r.At); d != day {
+			r.Day, day = d, d
+		}
+	}
+	return t.rows
+}
+
+// groupLength returns how many leading events differ only in their recipient.
+func groupLength(events []api.Event) int {
+	first := &events[0]
+	n := 1
+	for first.Recipient != "" && n < len(events) {
+		e := &events[n]
+		if e.Event != first.Event || !e.At.Equal(first.At.Time) || e.Attempt != first.Attempt || e.Recipient == "" || len(e.Into) > 0 || replyKey(e) != replyKey(first) {
+			break
+		}
+		n++
+	}
+	return n
+}
+
+// replyKey returns a string for comparing the host and result of attempts.
+func replyKey(e *api.Event) string {
+	if e.AttemptDetails == nil {
+		return ""
+	}
+	return e.Host + " " + e.Reply + " " + e.Error + e.FinalRecipient
+}
+
+// maxShownNames is the maximum number of recipients that a row names.
+const maxShownNames = 3
+
+// addRow adds the row for a group of events that differ only in their recipient.
+func (t *timelineBuilder) addRow(group []api.Event) {
+	e := &group[0]
+	var recipients []Piece
+	key := ""
+	for i := range group {
+		recipients = append(recipients, Emphasized(group[i].Recipient))
+		key += group[i].Recipient + " "
+	}
+	subject := joinList(maxShownNames, recipients)
+	switch e.Event {
+	case "claimed":
+		t.addClaim(e)
+	case "delivered":
+		t.appendRow(e, delivered, Of(subject, " via ", Untrusted(cmp.Or(attemptHost(e), "the local mailbox")), durationSuffix(e), ": ", replyText(e.Error, e.Reply)))
+	case "deferred":
+		if !t.collapseRepeat(key, e) {
+			t.appendRow(e, deferralState(e), t.describeAttempt(subject, e))
+		}
+	case "failed":
+		t.appendRow(e, hasFailed, t.describeAttempt(subject, e))
+	case "expired":
+		t.appendRow(e, expired, Of(subject, ": gave up after ", FormatDuration(e.At.Sub(t.startTime())), ". Last error: ", replyText(e.Error, e.Reply)))
+	case "in_doubt":
+		if e.Node == "" { // no attempt was interrupted
+			t.appendRow(e, inDoubt, Of(subject, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
+			return
+		}
+		t.appendRow(e, inDoubt, Of(subject, ": ", Untrusted(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
+	case "bounce_received", "complaint_received":
+		t.addFeedback(e, subject)
+	case "warned":
+		t.appendRow(e, warned, Of("A warning that delivery to ", subject, " is delayed was queued for the sender"))
+	default:
+		t.addActionRow(e, subject)
+	}
+}
+
+// deferralState returns the state to show for a deferral.
+func deferralState(e *api.Event) State {
+	if e.AttemptDetails != nil && isGreylisting(e.Host, e.Reply) {
+		return greylisted
+	}
+	return deferred
+}
+
+// startTime returns the time of the first row, or now if there is none.
+func (t *timelineBuilder) startTime() time.Time {
+	if len(t.rows) > 0 {
+		return t.rows[0].At
+	}
+	return t.clock.Now
+}
+
+// attemptHost returns the host, IP address or transport of an attempt, or "" if e has none.
+func attemptHost(e *api.Event) string {
+	if e.AttemptDetails == nil {
+		return ""
+	}
+	return cmp.Or(e.Host, e.IP, e.Transport)
+}
+
+// durationSuffix returns " in DURATION" for an attempt that took at least 50 ms.
+func durationSuffix(e *api.Event) string {
+	if e.DurationMS < 50 {
+		return ""
+	}
+	return " in " + FormatDuration(time.Duration(e.DurationMS)*time.Millisecond)
+}
+
+// describeAttempt describes a failed attempt: its recipients, host and reply.
+func (t *timelineBuilder) describeAttempt(subject Line, e *api.Event) Line {
+	if e.AttemptDetails == nil {
+		return subject
+	}
+	if e.Error == "internal" && code.MatchString(e.Reply) {
+		return Of(subject, ": not sent, because ", FailureReason(e.Error, e.Reply), ": ", Quoted(e.Reply))
+	}
+	if h := attemptHost(e); h != "" {
+		return Of(subject, " at ", Untrusted(h), ": ", replyText(e.Error, e.Reply))
+	}
+	return Of(subject, ": ", replyText(e.Error, e.Reply))
+}
+
+// collapseRepeat merges a deferral into a summary row if it repeats the previous one for the same recipients,
+// and reports whether it did.
+func (t *timelineBuilder) collapseRepeat(recipients string, e *api.Event) bool {
+	key := replyKey(e)
+	last := t.same[recipients]
+	if t.expandRepeats || last == nil || last.key != key {
+		t.same[recipients] = &repeated{key: key, row: -1}
+		return false
+	}
+	if last.row < 0 {
+		last.row, last.since = len(t.rows), e.At.Time
+		t.appendRow(e, deferralState(e), nil)
+	}
+	last.times++
+	row := &t.rows[last.row]
+	row.At, row.Node = e.At.Time, e.Node
+	times := "once more, with the same result"
+	if last.times > 1 {
+		times = Count(last.times) + " more times " + t.clock.Since(last.since) + ", with the same result"
+	}
+	row.Text = Of(Emphasized(e.Recipient), ", ", times, ". ", TextLink("?each=1", "Show all attempts"))
+	return true
+}
+
+// addClaim adds a row if a different node has taken over delivery, after a failover or a leadership transfer.
+func (t *timelineBuilder) addClaim(e *api.Event) {
+	if t.lastNode != "" && e.Node != t.lastNode {
+		t.appendRow(e, moved, Of(Untrusted(e.Node), " took over delivery from ", Untrusted(t.lastNode)))
+	}
+	if e.Helper != "" {
+		t.appendRow(e, moved, Of(Untrusted(e.Helper), " made the attempt, because ", Untrusted(e.Reason)))
+	}
+	t.lastNode = e.Node
+}
+
+// appendRow appends a row with the time and node of e.
+func (t *timelineBuilder) appendRow(e *api.Event, s State, text Line) {
+	t.rows = append(t.rows, TimelineRow{At: e.At.Time, State: s, Text: text, Node: e.Node})
+}

@@ -1,0 +1,86 @@
+package presenter
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+
+	"quorumta/admin/api"
+	"quorumta/telemetry/transcript"
+)
+
+// Captures is the data of the page that starts and lists captures.
+type Captures struct {
+	// Kind and Name are the values of the form, and Error says why they were rejected.
+	Kind, Name, Error string
+	AuditNote         Line
+	Rows              []CaptureRow
+	Missing           []string
+}
+
+// CaptureRow is one capture in the list.
+type CaptureRow struct {
+	Subject     Line
+	Started, By string
+	Running     bool
+}
+
+// Transcript is the data of a capture's page.
+type Transcript struct {
+	Headline, Status Line
+	// StopURL is "" once the capture has ended.
+	StopURL  string
+	Missing  []string
+	Sessions []*TranscriptSession
+}
+
+// TranscriptSession is the dialogue of one connection.
+type TranscriptSession struct {
+	Title string
+	Rows  []TranscriptRow
+}
+
+// TranscriptRow is one line of a dialogue, with its CSS class.
+type TranscriptRow struct{ At, Class, Text string }
+
+// TranscriptURL returns the URL of a capture's page.
+func TranscriptURL(id string) string { return "/transcript/" + url.PathEscape(id) }
+
+// captureFormURL returns the URL of the form that starts a capture, filled in.
+func captureFormURL(kind, name string) string {
+	return "/transcripts?kind=" + kind + "&name=" + escape(name)
+}
+
+// CapturesOf builds the list of captures.
+func CapturesOf(c Clock, list *api.Captures) Captures {
+	out := Captures{Missing: list.Missing}
+	for _, x := range list.Captures {
+		out.Rows = append(out.Rows, CaptureRow{Subject: Of(NameLink(TranscriptURL(x.ID), x.Describe())), Started: c.At(x.Started), By: x.By, Running: x.Running})
+	}
+	return out
+}
+
+// TranscriptOf builds a capture's page, with its lines grouped by session.
+func TranscriptOf(c Clock, t *api.Transcript) Transcript {
+	out := Transcript{Headline: Of("Transcript of ", Untrusted(t.Describe())), Status: Of("The capture has ended."), Missing: t.Missing}
+	if t.Running {
+		out.StopURL = TranscriptURL(t.ID) + "/stop"
+		out.Status = Of("Capturing on ", strings.Join(t.Nodes, ", "), " until ", c.At(t.Started.Add(t.Duration())), ".")
+	}
+	sessions := map[string]*TranscriptSession{}
+	for _, line := range t.Lines {
+		key := fmt.Sprint(line.Node, "/", line.Session)
+		s := sessions[key]
+		if s == nil {
+			sessions[key] = &TranscriptSession{Title: key + ": " + line.Text}
+			out.Sessions = append(out.Sessions, sessions[key])
+			continue
+		}
+		row := TranscriptRow{At: c.WithSeconds(line.At) + line.At.Format(".000"), Class: "by-" + string(line.Kind), Text: line.Marked()}
+		if line.Kind == transcript.Server && strings.IndexAny(line.Text, "45") == 0 {
+			row.Class = "negative"
+		}
+		s.Rows = append(s.Rows, row)
+	}
+	return out
+}

@@ -1,0 +1,282 @@
+package webui
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/admin/webui/auth"
+	"quorumta/internal/goroutine"
+	"quorumta/security/clientlimit"
+)
+
+// Options configures a Server. Fields without a comment are required.
+type Options struct {
+	Node string
+	// Listen is the host:port to listen on. TLS may be nil only for a loopback address.
+	Listen string
+	TLS    *tls.Config
+	Auth   *auth.Authenticator
+	Keys   *auth.Keys
+	// ClientFor returns an admin API client that acts as the given user.
+	ClientFor func(name string, p api.Permissions) *api.Client
+	// PeerURLs returns the web UI URLs of the other nodes, by node name.
+	PeerURLs func() map[string]string
+	// Sites returns each node's destinations, or only those that match name. The value is nil for a node that
+	// does not respond before ctx is done.
+	Sites func(ctx context.Context, name string) map[string]*api.Sites
+	// Apps returns the applications that send mail over HTTP, or nil if no node serves that API.
+	Apps func(ctx context.Context) []api.Application
+	// UpdateForm calls Server.UpdateForm on another node.
+	UpdateForm func(ctx context.Context, node string, u FormUpdate) (FormState, error)
+	// BulkProgress fetches the progress of an action from the node that runs it. It returns nil if that node no longer
+	// has it.
+	BulkProgress func(ctx context.Context, node, id string) (*BulkProgress, error)
+	// Preview replays recorded mail through a configuration and reports its progress to the callback.
+	Preview func(context.Context, api.PreviewRequest, func(*api.PreviewPart) error) (*api.Preview, error)
+	// SourcePositions returns a function that makes the positions in a node's message refer to the text of a configuration.
+	SourcePositions func(text string) func(message string) string
+	// Records receives denied actions, failed logins and reads from the cache. It may be nil.
+	Records Recorder
+	// Guard holds the limits shared with the node's other listeners. The zero value shares none.
+	Guard clientlimit.Guard
+	Log   *slog.Logger
+}
+
+// Recorder stores the events that do not pass through the admin API.
+type Recorder interface {
+	// RecordDenial adds an action for which the user lacks the role to the audit log. target may be "".
+	RecordDenial(ctx context.Context, user, command, target, role string)
+	// RecordRead adds a read that has no admin API request of its own to the audit log. query may be "".
+	RecordRead(ctx context.Context, user, command, query string)
+	// RecordFailedLogin adds a failed login to the rejection log.
+	RecordFailedLogin(client, name, reason string)
+	// BatchRecords returns a context whose requests share an audit record, and a function to call after the last one.
+	BatchRecords(ctx context.Context) (batch context.Context, end func())
+}
+
+// Server serves the web UI.
+type Server struct {
+	o Options
+	// assets serves the style sheet, script and icon.
+	assets http.Handler
+	pages  *http.ServeMux
+	// routeRoles maps the pattern of each route in pages to its minimum role.
+	routeRoles map[string]string
+	// templates is guarded by templatesMu.
+	templates   map[audience]*templateSet
+	templatesMu sync.Mutex
+	// streams is a semaphore for live update streams.
+	streams chan struct{}
+	// perUser limits the streams of one user.
+	perUser  *clientlimit.Limit
+	cache    queryCache
+	bulkJobs bulkJobs
+	ledger   submissionLog
+	previews previewStore
+	// configTurn is a semaphore for changes of the configuration.
+	configTurn chan struct{}
+	// resending is held while a message is being resent.
+	resending sync.Mutex
+	// lifetime is canceled when Serve returns, which stops background work.
+	lifetime context.Context
+	end      context.CancelFunc
+}
+
+const (
+	// The limits on live update streams, in total and per user.
+	maxStreams        = 200
+	maxStreamsPerUser = 50
+	// MaxConnections limits the web UI's connections, so that its clients cannot use up the file descriptors
+	// that mail needs.
+	MaxConnections = 1000
+)
+
+// New parses the templates and returns a Server.
+func New(o Options) (*Server, error) {
+	s := &Server{
+		o: o, routeRoles: map[string]string{}, templates: map[audience]*templateSet{},
+		streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser), configTurn: make(chan struct{}, 1),
+		ledger: submissionLog{byKey: map[string]*submission{}, completeSince: time.Now()},
+	}
+	var err error
+	if s.assets, err = s.openTemplates(audience{}); err != nil {
+		return nil, err
+	}
+	s.lifetime, s.end = context.WithCancel(context.Background())
+	s.pages = s.authenticatedRoutes()
+	return s, nil
+}
+
+// Run listens on the configured address, calls listening, and serves until ctx is done.
+func (s *Server) Run(ctx context.Context, listening func()) error {
+	l, err := net.Listen("tcp", s.o.Listen)
+	if err != nil {
+		return fmt.Errorf("cannot listen on the web UI address: %w", err)
+	}
+	listening()
+	return s.Serve(ctx, l)
+}
+
+// Serve serves on l until ctx is done, and closes it.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	// One address may use half of the connections, which is enough for a NAT gateway or a proxy.
+	l = clientlimit.Listen(l, clientlimit.Options{Name: "view", MaxTotal: MaxConnections, MaxPerClient: MaxConnections / 2, Guard: s.o.Guard})
+	if s.o.TLS != nil {
+		l = tls.NewListener(l, s.o.TLS)
+	}
+	h := &http.Server{
+		Handler: s.Handler(), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: 32 << 10, HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 20, MaxReceiveBufferPerConnection: 64 << 10, MaxReceiveBufferPerStream: 64 << 10}, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
+		BaseContext: func(net.Listener) context.Context { return ctx },
+	}
+	var keys sync.WaitGroup
+	syncCtx, stopSync := context.WithCancel(ctx)
+	keys.Go(func() { s.o.Keys.Run(syncCtx) })
+	defer keys.Wait()
+	defer stopSync()
+	defer s.cache.shutdown()
+	defer s.bulkJobs.shutdown()
+	defer s.end()
+	ended := make(chan error, 1)
+	go func() { ended <- h.Serve(l) }()
+	select {
+	case err := <-ended:
+		return fmt.Errorf("cannot serve the web UI: %w", err)
+	case <-ctx.Done():
+	}
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	if h.Shutdown(closing) != nil {
+		_ = h.Close()
+	}
+	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// backgroundContext returns a context for work that outlives its request. It ends after the timeout or when
+// the server stops.
+func (s *Server) backgroundContext(v *pageRequest, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.Context()), timeout)
+	stop := context.AfterFunc(s.lifetime, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// contentSecurityPolicy is the Content-Security-Policy. It allows only our own resources, and forbids framing.
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
+
+// maxFormBytes limits a form, which may list the IDs of many messages. maxLoginBytes limits the form of a
+// client that has not logged in.
+const (
+	maxFormBytes  = 1 << 20
+	maxLoginBytes = 16 << 10
+)
+
+// limitBody wraps next to reject request bodies above the given size.
+func limitBody(limit int64, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength > limit {
+			w.Header().Set("Connection", "close") // the rest of the body is not read
+			http.Error(w, "the submitted form is too large", http.StatusRequestEntityTooLarge)
+			return
+		}
+		r.Body = http.MaxBytesReader(w, r.Body, limit)
+		next.ServeHTTP(w, r)
+	})
+}
+
+// Handler returns the handler for the whole web UI, with security headers and cross-origin protection.
+func (s *Server) Handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /look/", s.assets)
+	mux.HandleFunc("GET /live", s.streamUpdates)
+	mux.HandleFunc("GET /login", s.showLogin)
+	mux.Handle("POST /login", limitBody(maxLoginBytes, http.HandlerFunc(s.login)))
+	mux.HandleFunc("GET /login/openid", s.startOpenID)
+	mux.HandleFunc("GET /login/openid/back", s.finishOpenID)
+	mux.HandleFunc("GET /enter", s.loginByLink)
+	mux.Handle("POST /resume", limitBody(maxLoginBytes, http.HandlerFunc(s.resumeSession)))
+	mux.HandleFunc("GET /leave", s.logout)
+	mux.Handle("/", limitBody(maxFormBytes, s.pages))
+	own := http.NewCrossOriginProtection()
+	own.AddInsecureBypassPattern("POST /resume") // its token names the only origin that may post it
+	guarded := goroutine.RecoverHandler(func() *slog.Logger { return s.o.Log }, own.Handler(mux))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", contentSecurityPolicy)
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("X-Frame-Options", "DENY")
+		h.Set("Referrer-Policy", "same-origin")
+		h.Set("Cross-Origin-Opener-Policy", "same-origin")
+		h.Set("Cache-Control", "no-store")
+		guarded.ServeHTTP(w, r)
+	})
+}
+
+// authenticatedRoutes returns the routes that require a login, each with its minimum role. Users who are
+// limited to some applications reach only those in limitedRoutes.
+func (s *Server) authenticatedRoutes() *http.ServeMux {
+	mux := http.NewServeMux()
+	handle := func(pattern, role string, h handler) {
+		s.routeRoles[pattern] = role
+		mux.Handle(pattern, s.requireRole(h))
+	}
+	add := func(pattern, role string, f pageFunc) { handle(pattern, role, s.pageHandler(f)) }
+	action := func(path string, show, submit pageFunc) {
+		add("GET "+path, auth.Operator, show)
+		add("POST "+path, auth.Operator, s.once(show, submit))
+	}
+	add("GET /{$}", auth.Viewer, s.overviewPage)
+	add("GET /messages", auth.Viewer, s.messagesPage)
+	handle("GET /messages.csv", auth.Viewer, s.exportCSV)
+	add("GET /message/{id}", auth.Viewer, s.messagePage)
+	action("/message/{id}/resend", s.previewResend, s.submitResend)
+	add("GET /record/{kind}/{node}/{cursor}", auth.Viewer, s.rejectionPage)
+	add("GET /dead-letters", auth.Viewer, s.deadLettersPage)
+	action("/retained/{action}", s.previewRetainedAction, s.submitRetainedAction)
+	add("GET /charts", auth.Viewer, s.chartsPage)
+	add("GET /report", auth.Viewer, s.reportPage)
+	handle("GET /report.csv", auth.Viewer, s.exportReport)
+	add("GET /senders", auth.Viewer, s.sendersPage)
+	add("GET /clients", auth.Viewer, s.clientsPage)
+	add("GET /audit", auth.Viewer, s.auditPage)
+	add("GET /sites", auth.Viewer, s.sitesPage)
+	add("GET /site/{name}", auth.Viewer, s.sitePage)
+	add("GET /cluster", auth.Viewer, s.clusterPage)
+	add("GET /config", auth.Admin, s.configPage)
+	add("POST /config/try", auth.Admin, s.beginPreview)
+	add("GET /config/try/{id}", auth.Admin, s.previewPage)
+	add("POST /config/try/{id}", auth.Admin, s.pushConfig)
+	add("POST /config/confirm", auth.Admin, s.confirmConfig)
+	add("GET /config/version/{number}", auth.Admin, s.versionPage)
+	add("POST /config/version/{number}", auth.Admin, s.rollBackConfig)
+	add("GET /apps", auth.Viewer, s.appsPage)
+	add("GET /app/{name}", auth.Viewer, s.appPage)
+	add("GET /app/{name}/suppressions", auth.Viewer, s.suppressionsPage)
+	action("/app/{name}/lift", s.previewUnsuppress, s.submitUnsuppress)
+	add("GET /act", auth.Operator, s.chooseAction)
+	action("/act/{act}", s.previewAction, s.submitAction)
+	add("GET /done/{node}/{id}", auth.Operator, s.progressPage)
+	action("/site/{name}/reroute", s.previewReroute, s.submitReroute)
+	action("/site/{name}/{order}", s.previewSuspension, s.submitSuspension)
+	action("/of/{subject}/{name}/{order}", s.previewSuspension, s.submitSuspension)
+	add("GET /transcripts", auth.Operator, s.capturesPage)
+	add("POST /transcripts", auth.Operator, s.once(s.capturesPage, s.startCapture))
+	add("GET /transcript/{id}", auth.Operator, s.transcriptPage)
+	add("POST /transcript/{id}/stop", auth.Operator, s.once(s.transcriptPage, s.stopCapture))
+	action("/node/{name}/stop", s.previewStop, s.stopNode)
+	add("/", auth.Viewer, func(*pageRequest) (page, error) { return noSuchPage(), nil })
+	return mux
+}

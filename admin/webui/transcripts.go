@@ -1,0 +1,67 @@
+package webui
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+
+	"quorumta/admin/api"
+	"quorumta/admin/webui/presenter"
+)
+
+// capturesPage offers to start a capture, and lists the existing ones.
+func (s *Server) capturesPage(v *pageRequest) (page, error) {
+	list, err := v.api.Captures(v.Context())
+	if err != nil {
+		return page{}, err
+	}
+	main := struct {
+		presenter.Captures
+		Seconds string
+		Hidden  []field
+	}{presenter.CapturesOf(v.clock, list), v.FormValue("seconds"), s.formToken(v)}
+	main.Kind = v.FormValue("kind")
+	main.Name = v.FormValue("name")
+	main.Error = v.refusal
+	main.AuditNote = auditNotice(v)
+	return page{name: "captures", title: "SMTP transcripts", navEntry: "Senders", main: main}, nil
+}
+
+// startCapture starts the capture that the form describes, and redirects to its transcript.
+func (s *Server) startCapture(v *pageRequest) (page, error) {
+	var q api.CaptureRequest
+	q.LifeSeconds, _ = strconv.Atoi(v.FormValue("seconds")) // the API rejects 0
+	switch name := strings.TrimSpace(v.FormValue("name")); v.FormValue("kind") {
+	case "client":
+		q.Client = name
+	case "login":
+		q.Login = name
+	case "next-hop":
+		q.NextHop = name
+	}
+	t, err := v.api.StartCapture(v.Context(), q)
+	if err != nil {
+		return page{}, err
+	}
+	return page{to: presenter.TranscriptURL(t.ID)}, nil
+}
+
+// transcriptPage shows the sessions of a capture as they happen.
+func (s *Server) transcriptPage(v *pageRequest) (page, error) {
+	t, err := v.api.Transcript(v.Context(), api.TranscriptRequest{Capture: v.PathValue("id")})
+	switch {
+	case isUnavailable(v, err):
+		return page{}, err
+	case err != nil:
+		return problemPage(http.StatusNotFound, "This transcript is not available", toSentence(err.Error())), nil
+	}
+	return page{
+		name: "transcript", title: "SMTP transcript", navEntry: "Senders", main: presenter.TranscriptOf(v.clock, t), live: t.Running || v.isLiveUpdate(),
+	}, nil
+}
+
+// stopCapture ends a capture, and redirects to its transcript.
+func (s *Server) stopCapture(v *pageRequest) (page, error) {
+	_, err := v.api.StopCapture(v.Context(), api.TranscriptRequest{Capture: v.PathValue("id")})
+	return page{to: presenter.TranscriptURL(v.PathValue("id"))}, err
+}

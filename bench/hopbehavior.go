@@ -1,0 +1,232 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"text/tabwriter"
+	"time"
+
+	"quorumta/bench/harness"
+	"quorumta/bench/load"
+	"quorumta/bench/sink"
+	"quorumta/bench/throughput"
+)
+
+// habitsCmd implements "bench habits".
+type habitsCmd struct {
+	clusterFlags
+	Habit     []string `help:"Habits of the next hop to measure." enum:"scan,connections,rate,greylist" default:"scan,connections,rate,greylist"`
+	Older     string   `help:"Another quorumta binary to measure." type:"existingfile"`
+	NoPostfix bool     `help:"Skip Postfix, which requires root."`
+
+	Scan        time.Duration `help:"Habit scan: time for which the next hop scans each message." default:"200ms"`
+	Connections int           `help:"Habit connections: number of connections that the next hop allows." default:"3"`
+	Rate        int           `help:"Habit rate: number of messages that the next hop allows in each period." default:"14"`
+	Per         time.Duration `help:"Habit rate: length of the period." default:"1s"`
+	Window      sink.Window   `help:"Habit rate: how the next hop counts (sliding, fixed or bucket)." enum:"sliding,fixed,bucket" default:"sliding"`
+	Greylist    time.Duration `help:"Habit greylist: time for which the next hop defers each new recipient." default:"60s"`
+
+	Messages int           `help:"Number of messages; 0 means 2,000 for scan, 50 for greylist and otherwise 600." default:"0"`
+	Spread   bool          `help:"Submit the mail to all nodes instead of one."`
+	Timeout  time.Duration `help:"Time after which a run is stopped." default:"100s"`
+	Rooms    string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
+	Dir      string        `help:"Directory for data and configurations." type:"path"`
+	Out      string        `help:"Path prefix for the JSON report: NAME.json." placeholder:"NAME" type:"path"`
+}
+
+const (
+	// habitRoundTrip is the next hop's round-trip time, and habitDelay the time that a hop with a limit takes for a
+	// message.
+	habitRoundTrip = 20 * time.Millisecond
+	habitDelay     = 50 * time.Millisecond
+)
+
+// habit is one behavior of a next hop, with the mail that is sent to it.
+type habit struct {
+	description string
+	mode        sink.Mode
+	messages    int
+	// limit is the shortest time in which the hop accepts the messages, or 0 if it sets none.
+	limit time.Duration
+	// tuning lists the Postfix settings that suit the hop.
+	tuning []string
+}
+
+// habitResult is one run of one subject.
+type habitResult struct {
+	Habit    string `json:"habit"`
+	Subject  string `json:"subject"`
+	Messages int64  `json:"messages"`
+	Arrived  int64  `json:"arrived"`
+	// Seconds is the time until all mail had arrived, or until the run was stopped.
+	Seconds      float64 `json:"seconds"`
+	LimitSeconds float64 `json:"limit_seconds,omitempty"`
+	Refusals     int64   `json:"refusals"`
+	Connections  int64   `json:"connections"`
+}
+
+// Validate is called by the flag parser.
+func (c *habitsCmd) Validate() error {
+	if c.Connections < 1 || c.Rate < 1 || c.Per <= 0 || c.Messages < 0 {
+		return errors.New("--connections, --rate and --per must be positive, and --messages must not be negative")
+	}
+	return nil
+}
+
+// Run measures each subject with each habit and prints the table.
+func (c *habitsCmd) Run(ctx context.Context) error {
+	if !c.NoPostfix && os.Geteuid() != 0 {
+		return errors.New("installing Postfix in its sandbox requires root; --no-postfix skips it")
+	}
+	dir, remove, err := makeWorkDir(c.Dir)
+	if err != nil {
+		return err
+	}
+	defer remove()
+	results, err := c.measureAll(ctx, dir)
+	return errors.Join(err, printHabits(os.Stdout, results), writeReport(c.Out, results))
+}
+
+// measureAll returns the results of all runs, or of those before the first error.
+func (c *habitsCmd) measureAll(ctx context.Context, dir string) (results []habitResult, err error) {
+	for _, name := range c.Habit {
+		h := c.habit(name)
+		kinds, err := c.subjects(ctx, h)
+		if err != nil {
+			return results, err
+		}
+		for _, k := range kinds {
+			fmt.Fprintf(os.Stderr, "%s: %s\n", name, k.Name)
+			r, err := c.measure(ctx, h, k, dir)
+			if err != nil {
+				return results, fmt.Errorf("%s, %s: %w", name, k.Name, err)
+			}
+			results = append(results, r)
+		}
+	}
+	return results, nil
+}
+
+// habit returns the habit with the given name.
+func (c *habitsCmd) habit(name string) habit {
+	h := habit{
+		mode:     sink.Mode{RoundTrip: sink.Duration(habitRoundTrip), Delay: sink.Duration(habitDelay)},
+		messages: cmp.Or(c.Messages, 600),
+		tuning:   []string{"minimal_backoff_time=10s", "queue_run_delay=5s"},
+	}
+	switch name {
+	case "scan":
+		h.description = fmt.Sprintf("scans for %s", c.Scan)
+		h.mode.Delay = sink.Duration(c.Scan)
+		h.messages = cmp.Or(c.Messages, 2000)
+		h.tuning = []string{"smtp_destination_concurrency_limit=60"}
+	case "connections":
+		h.description = fmt.Sprintf("allows %d connections", c.Connections)
+		h.mode.MaxConnections = c.Connections
+		// A pipelined transaction takes one round trip for the envelope and one for the content.
+		h.limit = time.Duration(h.messages) * (2*habitRoundTrip + habitDelay) / time.Duration(c.Connections)
+		h.tuning = append(h.tuning, fmt.Sprint("smtp_destination_concurrency_limit=", c.Connections))
+	case "rate":
+		h.description = fmt.Sprintf("allows %d in %s (%s)", c.Rate, c.Per, c.Window)
+		h.mode.Rate = sink.Rate{Messages: c.Rate, Per: sink.Duration(c.Per), Window: c.Window}
+		h.limit = h.mode.Rate.Fastest(h.messages)
+		h.tuning = append(h.tuning, "smtp_destination_concurrency_limit=1")
+	case "greylist":
+		h.description = fmt.Sprintf("greylists for %s", c.Greylist)
+		h.mode.Delay = 0
+		h.mode.Greylist = sink.Duration(c.Greylist)
+		h.messages = cmp.Or(c.Messages, 50)
+		h.limit = c.Greylist
+		h.tuning = []string{"minimal_backoff_time=30s", "queue_run_delay=10s"}
+	}
+	return h
+}
+
+// subjects returns the relays to compare for a habit.
+func (c *habitsCmd) subjects(ctx context.Context, h habit) ([]harness.SubjectKind, error) {
+	kinds := c.kinds()
+	if c.Older != "" {
+		for _, n := range c.Nodes {
+			o := c.options(n)
+			o.Binary = c.Older
+			kinds = append(kinds, harness.QuorumtaKind(fmt.Sprintf("older-%d", n), o))
+		}
+	}
+	if c.NoPostfix {
+		return kinds, nil
+	}
+	installRoot, err := throughput.InstallDir(c.Rooms)
+	if err != nil {
+		return nil, err
+	}
+	plain, err := throughput.InstallDefaultPostfix(ctx, installRoot)
+	if err != nil {
+		return nil, err
+	}
+	tuned, err := throughput.InstallDefaultPostfix(ctx, installRoot, h.tuning...)
+	tuned.Name = "postfix-tuned"
+	return append(kinds, plain, tuned), err
+}
+
+// measure sends a burst through a new subject to a new next hop with the habit h.
+func (c *habitsCmd) measure(ctx context.Context, h habit, k harness.SubjectKind, dir string) (r habitResult, err error) {
+	hop, err := throughput.NewHop(h.mode)
+	if err != nil {
+		return r, err
+	}
+	defer hop.Close()
+	sub, remove, err := k.Make(dir, hop.Address())
+	if err != nil {
+		return r, err
+	}
+	defer remove()
+	defer func() { err = errors.Join(err, sub.Stop()) }()
+	if err := sub.Start(ctx); err != nil {
+		return r, err
+	}
+	o := load.Options{Targets: sub.Addresses(), Sessions: 10, Count: int64(h.messages), Duration: c.Timeout, ConnectTimeout: 10 * time.Second}
+	if h.mode.Greylist > 0 { // each message needs a recipient of its own
+		for n := range h.messages {
+			o.Domains = append(o.Domains, fmt.Sprintf("d%d.example", n))
+		}
+	}
+	if !c.Spread {
+		o.Targets = o.Targets[:1]
+	}
+	l, err := load.New(o)
+	if err != nil {
+		return r, err
+	}
+	began := time.Now()
+	if sent := l.Run(ctx); sent.Acknowledged != o.Count {
+		return r, fmt.Errorf("%d of %d messages were accepted: %v", sent.Acknowledged, o.Count, sent.Refusals)
+	}
+	_, arrived := hop.Wait(ctx, 0, o.Count, c.Timeout, c.Timeout-time.Since(began))
+	stats := hop.Stats()
+	return habitResult{
+		Habit: h.description, Subject: k.Name, Messages: o.Count, Arrived: arrived, Seconds: time.Since(began).Seconds(),
+		LimitSeconds: h.limit.Seconds(), Refusals: stats.Deferred, Connections: stats.Connections,
+	}, ctx.Err()
+}
+
+// printHabits writes the results as a table. A run that was stopped is not compared with the limit.
+func printHabits(w io.Writer, results []habitResult) error {
+	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(t, "next hop\tsubject\tarrived\tseconds\tlimit\tover limit\trefusals\tconnections")
+	for _, r := range results {
+		seconds, limit, over := fmt.Sprintf("%.1f", r.Seconds), "-", "-"
+		if r.LimitSeconds > 0 {
+			limit = fmt.Sprintf("%.1f", r.LimitSeconds)
+			over = fmt.Sprintf("%.0f%%", 100*(r.Seconds/r.LimitSeconds-1))
+		}
+		if r.Arrived < r.Messages {
+			seconds, over = "over "+seconds, "unknown"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%d of %d\t%s\t%s\t%s\t%d\t%d\n", r.Habit, r.Subject, r.Arrived, r.Messages, seconds, limit, over, r.Refusals, r.Connections)
+	}
+	return t.Flush()
+}

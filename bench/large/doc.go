@@ -1,3 +1,0 @@
-// Package large measures unusually large workloads, each on a new node: their duration, the node's peak
-// memory, and the delay of single messages sent meanwhile.
-package large

@@ -1,2 +1,0 @@
-// Package lookup measures the response time of "quorumta search".
-package lookup

@@ -1,0 +1,51 @@
+package report
+
+import "io"
+
+// BarChart is a grouped bar chart.
+type BarChart struct {
+	Title, YLabel string
+	LogY          bool
+	// Groups labels the groups, and Names the bars in each. Values is indexed by group, then name. A negative
+	// value means "not measured" and is not drawn.
+	Groups, Names []string
+	Values        [][]float64
+}
+
+// WriteSVG renders the chart.
+func (b BarChart) WriteSVG(w io.Writer) error {
+	var all []float64
+	for _, group := range b.Values {
+		all = append(all, group...)
+	}
+	y := newAxis(all, b.LogY)
+	p := newCanvas(b.Title, "", b.YLabel)
+	p.grid(y)
+	groupWidth := float64(frameWidth) / float64(max(1, len(b.Groups)))
+	bar := groupWidth * 0.85 / float64(max(1, len(b.Names)))
+	for g, name := range b.Groups {
+		start := marginLeft + groupWidth*(float64(g)+0.075)
+		p.text(start+groupWidth*0.425, marginTop+frameHeight+20, "middle", "#333333", "", name)
+		for i, v := range b.Values[g] {
+			if v < 0 {
+				continue
+			}
+			high := frameHeight * y.position(v)
+			at := start + bar*float64(i)
+			p.add(`<rect x="%.1f" y="%.1f" width="%.1f" height="%.1f" fill="%s"/>`, at, marginTop+frameHeight-high, bar*0.92, high, seriesColor(i))
+			if bar > 26 {
+				p.text(at+bar*0.46, marginTop+frameHeight-high-4, "middle", "#333333", `font-size="10"`, formatBarValue(v))
+			}
+		}
+	}
+	p.legend(b.Names)
+	return p.writeTo(w)
+}
+
+// formatBarValue rounds and formats the label above a bar.
+func formatBarValue(v float64) string {
+	if v >= 100 {
+		return formatNumber(float64(int(v + 0.5)))
+	}
+	return formatNumber(float64(int(v*100+0.5)) / 100)
+}

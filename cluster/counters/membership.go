@@ -1,0 +1,141 @@
+package counters
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/rpc"
+)
+
+// Member is a node of the cluster.
+type Member struct {
+	Name string
+	// Boot distinguishes the node's runs; 0 if unknown.
+	Boot uint64
+	// Alive is set if the node has responded recently.
+	Alive bool
+}
+
+const (
+	// An unresponsive member is skipped for minBackoff, which doubles with each further failure up to
+	// maxBackoff. A member that runs an older version always gets maxBackoff.
+	minBackoff, maxBackoff = 2 * time.Second, 30 * time.Second
+	// logInterval is the minimum time between two log messages about the same member.
+	logInterval = time.Minute
+)
+
+// view is an immutable snapshot of the cluster's membership.
+type view struct {
+	// all lists the usable members, including this node.
+	all []Member
+	// size is the number of all members, usable or not.
+	size int
+	// order lists the usable members for each bucket, owner first.
+	order [buckets][]Member
+}
+
+// rendezvousHash returns the sort key that gives each bucket its own order of members.
+func rendezvousHash(name string, bucket int) string {
+	sum := sha256.Sum256(fmt.Append(nil, bucket, " ", name))
+	return string(sum[:])
+}
+
+// newView computes the order of the members for every bucket. It must be cheap, because an overloaded cluster rebuilds
+// its membership snapshot after RPC timeouts.
+func newView(all []Member, size int) *view {
+	v := &view{all: all, size: size}
+	hashes := make(map[string]string, len(all))
+	for i := range v.order {
+		for _, m := range all {
+			hashes[m.Name] = rendezvousHash(m.Name, i)
+		}
+		v.order[i] = slices.Clone(all)
+		slices.SortFunc(v.order[i], func(a, b Member) int {
+			return strings.Compare(hashes[a.Name], hashes[b.Name])
+		})
+	}
+	return v
+}
+
+// partner returns the member to which self sends its changes to a bucket: the owner or, if self is the owner,
+// the holder of the copy.
+func (v *view) partner(bucket int, self string) (Member, bool) {
+	for _, m := range v.order[bucket] {
+		if m.Name != self {
+			return m, true
+		}
+	}
+	return Member{}, false
+}
+
+// isHolder reports whether the member is the bucket's owner or holds its copy.
+func (v *view) isHolder(bucket int, name string) bool {
+	first := v.order[bucket]
+	return slices.ContainsFunc(first[:min(2, len(first))], func(m Member) bool { return m.Name == name })
+}
+
+// backoff records how long one run of a member is skipped.
+type backoff struct {
+	boot          uint64
+	duration      time.Duration
+	until, logged time.Time
+}
+
+// refreshView rebuilds the view if the set of usable members has changed.
+func (c *Counters) refreshView() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	members := c.o.Members()
+	now := time.Now()
+	all := slices.DeleteFunc(slices.Clone(members), func(m Member) bool {
+		x := c.backoffs[m.Name]
+		return m.Name != c.o.Node && (!m.Alive || (x.boot == m.Boot && now.Before(x.until)))
+	})
+	if !slices.ContainsFunc(all, func(m Member) bool { return m.Name == c.o.Node }) {
+		all = append(all, Member{Name: c.o.Node, Boot: c.o.Boot, Alive: true})
+	}
+	slices.SortFunc(all, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	if old := c.view.Load(); old == nil || !slices.Equal(old.all, all) || old.size != len(members) {
+		c.view.Store(newView(all, max(len(members), 1)))
+	}
+}
+
+// backOffMember excludes a member from the view for a while after a failed RPC.
+func (c *Counters) backOffMember(node string, err error) {
+	old := errors.Is(err, rpc.ErrNoMethod)
+	c.mu.Lock()
+	x := c.backoffs[node]
+	now := time.Now()
+	if i := slices.IndexFunc(c.view.Load().all, func(m Member) bool { return m.Name == node }); i >= 0 {
+		x.boot = c.view.Load().all[i].Boot
+	}
+	switch {
+	case old:
+		x.duration = maxBackoff
+	case now.Before(x.until): // a concurrent RPC has already failed
+	case now.Sub(x.until) < x.duration:
+		x.duration = min(2*x.duration, maxBackoff)
+	default:
+		x.duration = minBackoff
+	}
+	x.until = now.Add(x.duration)
+	shouldLog := now.Sub(x.logged) > logInterval
+	if shouldLog {
+		x.logged = now
+	}
+	c.backoffs[node] = x
+	c.mu.Unlock()
+	c.refreshView()
+	if !shouldLog {
+		return
+	}
+	if old {
+		c.o.Log.Info("a member runs an older version; inbound rate limits are counted without it", "member", node)
+	} else {
+		c.o.Log.Warn("a member is not responding; inbound rate limits are counted without it", "member", node, "error", err)
+	}
+}

@@ -1,0 +1,181 @@
+package group
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// MERGED(journal) is a shard's Raft log store, with guards that hashicorp/raft lacks.
+//
+// It maintains the high-water mark, retains the entry at the newest snapshot, and lets a leader sync its log
+// while it replicates. Entries are appended only by Raft's main loop.
+
+// logPosition identifies a log entry. Positions are ordered by term, then index.
+type logPosition struct{ Term, Index uint64 }
+
+// Compare returns -1, 0 or +1 if p is before, equal to or after q.
+func (p logPosition) Compare(q logPosition) int {
+	return cmp.Or(cmp.Compare(p.Term, q.Term), cmp.Compare(p.Index, q.Index))
+}
+
+// Later returns the later of p and q.
+func (p logPosition) Later(q logPosition) logPosition {
+	if p.Compare(q) < 0 {
+		return q
+	}
+	return p
+}
+
+// highWaterPosition returns the position of a high-water mark.
+func highWaterPosition(m highWaterMark) logPosition {
+	term, index := m.Value()
+	return logPosition{Term: term, Index: index}
+}
+
+// shardLog is a shard's log.
+type shardLog interface {
+	raft.MonotonicLogStore
+	raft.LogStore
+	// StoreSoon appends entries that are readable when it returns, and calls done once they are synced.
+	StoreSoon(logs []*raft.Log, done func()) error
+	// Tail returns the position of the last entry, or zeros if the log is empty.
+	Tail() (index, term uint64)
+}
+
+// highWaterMark is the shard's high-water mark (PROTOCOL 7).
+type highWaterMark interface {
+	// Raise records asynchronously that the log has been synced up to the position.
+	Raise(term, index uint64)
+	// Lower durably moves the mark back to an earlier position.
+	Lower(term, index uint64) error
+	// Value returns the mark's position.
+	Value() (term, index uint64)
+}
+
+// snapshotPositioner provides the position of the newest snapshot.
+type snapshotPositioner interface {
+	Label() (index, term uint64)
+}
+
+// guardedLogStore wraps a shard's log for Raft. It maintains the high-water mark, and retains the entry at the
+// snapshot's index, which shows at the next start that the log continues from the snapshot.
+type guardedLogStore struct {
+	shardLog
+	Mark  highWaterMark
+	Snaps snapshotPositioner
+	// Begin is called before entries are stored.
+	Begin func() error
+	// Stored is called with the index of the last entry after a leader has stored entries. It may be nil.
+	Stored func(lastIndex uint64)
+	// Installed is called when a snapshot was installed over a log that extended beyond it or had a different
+	// entry there. Raft then still assumes that the deleted entries exist (hashicorp/raft#697), so the
+	// follower rejects what follows the snapshot, and the leader resends the snapshot in a tight loop.
+	Installed func()
+	// Rests reports whether the replica should reject entries because its disk is nearly full. Nil means
+	// never.
+	Rests func() bool
+	// Needed returns the first entry to retain for other replicas. If it is nil, Raft's own retention is
+	// sufficient.
+	Needed func() uint64
+	// Leads reports whether the replica is the leader. It is called on every append.
+	Leads func() bool
+	// Folded returns the last entry applied to the state. A follower never rereads entries up to it, and calls
+	// Uncache to evict them from memory.
+	Folded  func() (index, term uint64)
+	Uncache func(index uint64)
+
+	// replaces is set after entries have been truncated from the end, until their replacements are stored. It
+	// is owned by Raft's main loop.
+	replaces bool
+}
+
+var _ raft.MonotonicLogStore = (*guardedLogStore)(nil)
+
+// errLowDiskSpace means that the replica accepts no entries until its disk has free space. It falls behind as if it
+// were down, and catches up later.
+var errLowDiskSpace = errors.New("the disk is nearly full, so this replica has stopped storing new Raft log entries; free some disk space on its node")
+
+// StoreLog implements raft.guardedLogStore.
+func (j *guardedLogStore) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }
+
+// StoreLogs implements raft.guardedLogStore. A leader syncs its entries while they are being sent to the followers,
+// so that a commit waits for one sync instead of two. Raft counts the leader toward the quorum at once, but
+// that has no effect before the sync completes: until then nothing is applied, and no follower learns of the
+// commit. (Section 10.2.1 of the Raft dissertation counts the leader only after the sync.)
+//
+// Entries that replace truncated ones are stored even if the disk is nearly full. Until then Raft assumes that
+// the truncated entries still exist, and after an error it would reject everything that follows.
+func (j *guardedLogStore) StoreLogs(logs []*raft.Log) error {
+	if err := j.Begin(); err != nil {
+		return fmt.Errorf("cannot mark the new replica as initialized on disk: %w", err)
+	}
+	isLeader := j.Leads()
+	if !isLeader && !j.replaces && j.pausedForSpace() {
+		return errLowDiskSpace
+	}
+	tail := logs[len(logs)-1]
+	if isLeader && j.Stored != nil {
+		defer j.Stored(tail.Index)
+	}
+	synced := func() { j.Mark.Raise(tail.Term, tail.Index) }
+	if isLeader && !slices.ContainsFunc(logs, needsImmediateSync) {
+		return j.shardLog.StoreSoon(logs, synced)
+	}
+	if err := j.shardLog.StoreLogs(logs); err != nil {
+		return err
+	}
+	j.replaces = false
+	synced()
+	if !isLeader {
+		applied, _ := j.Folded()
+		j.Uncache(applied)
+	}
+	return nil
+}
+
+// pausedForSpace reports whether entries must be rejected because the disk is nearly full.
+func (j *guardedLogStore) pausedForSpace() bool { return j.Rests != nil && j.Rests() }
+
+// needsImmediateSync reports whether Raft itself acts on the entry, which must therefore be synced first.
+func needsImmediateSync(log *raft.Log) bool { return log.Type != raft.LogCommand }
+
+// DeleteRange implements raft.guardedLogStore.
+func (j *guardedLogStore) DeleteRange(lo, hi uint64) error {
+	label, labelTerm := j.Snaps.Label()
+	last, lastTerm := j.Tail()
+	if hi < last {
+		if j.Needed != nil {
+			hi = min(hi, max(j.Needed(), 1)-1)
+		}
+		hi = min(hi, label-1)
+		if label == 0 || hi < lo {
+			return nil
+		}
+		return j.shardLog.DeleteRange(lo, hi)
+	}
+	if lo > label { // a leader's entries will replace these
+		if j.pausedForSpace() {
+			return errLowDiskSpace
+		}
+		j.replaces = true
+	}
+	remains := logPosition{labelTerm, label}
+	var before raft.Log
+	if err := j.GetLog(lo-1, &before); err == nil {
+		remains = remains.Later(logPosition{before.Term, before.Index})
+	}
+	if remains.Compare(highWaterPosition(j.Mark)) < 0 {
+		if err := j.Mark.Lower(remains.Term, remains.Index); err != nil {
+			return fmt.Errorf("cannot truncate the Raft log: %w", err)
+		}
+	}
+	err := j.shardLog.DeleteRange(lo, hi)
+	if lo <= label && (label < last || (label == last && labelTerm != lastTerm)) {
+		j.Installed()
+	}
+	return err
+}

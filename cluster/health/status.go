@@ -1,0 +1,175 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/cluster/control"
+)
+
+// MERGED(survey) assembles the status of a cluster's members and shards from the cluster map, the members'
+// reports and the local replicas. Its functions are pure.
+
+// NodeStatus is the status of a member.
+type NodeStatus struct {
+	Name    string
+	Address string
+	// Alive is set if it has responded within the last two seconds.
+	Alive bool
+	// Boot is a random ID of its process, or 0 if it has never responded.
+	Boot uint64
+	// Version is the version of its binary.
+	Version string
+	// Free is the free space on its data directory's disk, in bytes.
+	Free uint64
+	// Low is set if Free is below the minimum, so that it avoids leadership.
+	Low bool
+	// SlowDisk is set if its disk has stalled or is much slower than the others, so that it avoids leadership.
+	SlowDisk bool
+	// Leads lists the shards that it leads. It is empty if the member is not alive.
+	Leads []control.ShardID
+	// Stopped lists the shards whose replicas on it have stopped, with 0 for the control group. It is empty if
+	// the member is not alive.
+	Stopped []control.ShardID
+	// Draining is set if it is giving up leadership and accepts none.
+	Draining bool
+	// Leaving is set while its replicas move away before its removal.
+	Leaving bool
+	// Level is the newest format version that its binary supports.
+	Level int
+	// Witness is set if it votes and stores recent log entries, but holds no queue. Lacking names the members
+	// that need entries that this witness has discarded.
+	Witness bool
+	Lacking []string
+	// Alike holds its values of the settings that must be the same on all members, or nil if it does not
+	// report them.
+	Alike map[string]string
+}
+
+// ReplicaStatus is one member's replica of a shard as its leader sees it.
+type ReplicaStatus struct {
+	Node string
+	// Incarnation distinguishes the node from earlier nodes with the same name.
+	Incarnation string
+	Applied     uint64
+	Voter       bool
+	// Contact is when it last responded to the leader, or zero if unknown.
+	Contact time.Time
+}
+
+// ShardStatus is the state of a shard.
+type ShardStatus struct {
+	ID       control.ShardID
+	Leader   string // "" while there is none
+	Term     uint64
+	Commit   uint64
+	Applied  uint64
+	Replicas []ReplicaStatus
+	// Heartbeat is the shard's heartbeat timeout, or 0 if unknown.
+	Heartbeat time.Duration
+	// Retiring is set if it accepts no new mail and will be deleted when empty.
+	Retiring bool
+	// Stopped is the reason why this node's replica has stopped, or "" while it runs.
+	Stopped string
+	// OneZone is set if it accepts no new mail because no replica in another zone is keeping up.
+	OneZone bool
+}
+
+// NewNodeStatus builds a member's status from its entry in the cluster map and its last report.
+func NewNodeStatus(x control.Member, r Report, alive bool) NodeStatus {
+	var leaderships, stopped []control.ShardID
+	if alive { // other nodes have taken over a dead member's shards
+		leaderships = r.Leads()
+		stopped = stoppedShards(r)
+	}
+	return NodeStatus{
+		Name:     x.Name,
+		Address:  x.Address,
+		Alive:    alive,
+		Boot:     r.Boot,
+		Version:  cmp.Or(r.Version, x.Version),
+		Level:    max(r.Level, x.Level),
+		Free:     r.Free,
+		Low:      r.Low,
+		SlowDisk: r.Slow || r.Slower,
+		Leads:    leaderships,
+		Stopped:  stopped,
+		Draining: r.Draining,
+		Leaving:  x.Leaving,
+		Witness:  x.Witness,
+		Lacking:  strandedMembers(r),
+		Alike:    r.Alike,
+	}
+}
+
+// stoppedShards returns the sorted IDs of the shards whose replicas the report shows as stopped.
+func stoppedShards(r Report) (ids []control.ShardID) {
+	for id, at := range r.Shards {
+		if at.Stopped {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// strandedMembers returns the sorted names of the members that need entries that the reporting witness has
+// discarded.
+func strandedMembers(r Report) (names []string) {
+	for _, at := range r.Shards {
+		for _, id := range at.Lacking {
+			if name := control.NameOf(id); !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// ShardObservation is the raw state of a shard, taken from the local replica or else from the leader's report.
+type ShardObservation struct {
+	Leader                string
+	Term, Commit, Applied uint64
+	Heartbeat             time.Duration
+	Voters, Others        []string // Raft IDs
+	// Contacts returns when a replica last responded to this node as the leader. It may be nil.
+	Contacts func(id string) time.Time
+	// Stopped is the reason why the local replica has stopped, or "".
+	Stopped string
+	// AppliedOn returns the applied index on the named node.
+	AppliedOn func(name string) uint64
+	// OneZone has the same meaning as Shard.OneZone.
+	OneZone bool
+}
+
+// ObservationFromReport builds an ShardObservation from the report of the shard's leader.
+func ObservationFromReport(leader string, at ReplicaReport) ShardObservation {
+	s := ShardObservation{Leader: leader, Term: at.Term, Commit: at.Commit, Applied: at.Applied, Heartbeat: time.Duration(at.HeartbeatMS) * time.Millisecond}
+	if at.Office != nil {
+		s.Voters = at.Office.Voters
+		s.Others = at.Office.Others
+	}
+	return s
+}
+
+// NewShardStatus builds a shard's status from its entry in the cluster map and its observed state.
+func NewShardStatus(id control.ShardID, s control.Shard, seen ShardObservation) ShardStatus {
+	all := ShardStatus{
+		ID: id, Leader: seen.Leader, Term: seen.Term, Commit: seen.Commit, Applied: seen.Applied,
+		Retiring: s.Retiring, Stopped: seen.Stopped, OneZone: seen.OneZone,
+		Heartbeat: seen.Heartbeat,
+	}
+	for _, id := range slices.Concat(seen.Voters, seen.Others) {
+		name, incarnation, _ := strings.Cut(id, "/")
+		r := ReplicaStatus{Node: name, Incarnation: incarnation, Applied: seen.AppliedOn(name), Voter: slices.Contains(seen.Voters, id)}
+		if seen.Contacts != nil {
+			r.Contact = seen.Contacts(id)
+		}
+		all.Replicas = append(all.Replicas, r)
+	}
+	slices.SortFunc(all.Replicas, func(a, b ReplicaStatus) int { return strings.Compare(a.Node, b.Node) })
+	return all
+}

@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+
+	"quorumta/node/setup"
+)
+
+// MERGED(admission) prints the result of the commands that join a node to a cluster.
+
+// PrintJoinResult reports that a node has joined the cluster, or had joined before, and prints the command that starts it.
+func PrintJoinResult(s Streams, a *setup.Admission, joined, json bool) error {
+	WarnOfSingleCopy(s.Err, a)
+	if json {
+		return PrintJSON(s.Out, struct {
+			*setup.Admission
+			ChangeResult
+		}{a, ResultIfChanged(joined)})
+	}
+	if joined {
+		fmt.Fprintf(s.Err, "%s is a member of cluster %s now; it has %d members\n", a.Node, a.Cluster, len(a.Members))
+	} else {
+		fmt.Fprintf(s.Err, "%s the files of %s show that it has already joined cluster %s\n", UnchangedPrefix, a.Node, a.Cluster)
+	}
+	_, err := fmt.Fprintf(s.Out, "quorumta serve --config %s\n", a.Config)
+	return err
+}
+
+// WarnOfSingleCopy prints a warning if the cluster is not redundant even with the new node.
+func WarnOfSingleCopy(w io.Writer, a *setup.Admission) {
+	if !a.SingleCopy {
+		return
+	}
+	advice := "add a third node"
+	if len(a.Members) > 2 {
+		advice = "it needs two full nodes and three replicas (quorumta cluster replicas 3)"
+	}
+	fmt.Fprintln(w, "warning: the cluster keeps only one copy of each message, so losing one disk loses mail;", advice)
+}

@@ -1,0 +1,89 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/textfile"
+)
+
+// discard implements --discard.
+func (c *ApplyCommand) discard(ctx context.Context, t *cli.Target, s cli.Streams) error {
+	if len(c.Files) > 0 {
+		return cli.UsageError{Text: "--discard sets all edits aside, and takes no file names"}
+	}
+	main := cmp.Or(c.Config, cli.DefaultConfig)
+	if node, err := config.Locate(main); err == nil && node.Socket != "" && isStopped(ctx, node) {
+		return c.discardOffline(main, s)
+	}
+	_, err := push(ctx, t, s, api.PushRequest{Discard: true, By: cli.CurrentUser()}, config.Part{})
+	return err
+}
+
+// isStopped reports whether nothing listens on a node's admin socket.
+func isStopped(ctx context.Context, node config.Location) bool {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", node.Socket)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// discardOffline sets aside the edits around the configuration file main while its node is down.
+func (c *ApplyCommand) discardOffline(main string, s cli.Streams) error {
+	text, _ := textfile.Read(main) // an unreadable file is discarded too
+	if f, err := config.DecodeLeniently(text, main, ""); err == nil && f.Cluster.ManagedBy == "files" {
+		return errors.New("this node is managed by its files (cluster.managed_by: files); deploy the correct ones")
+	}
+	if err := becomeWriterOf(main); err != nil {
+		return fmt.Errorf("cannot switch to the node's user: %w", err)
+	}
+	changed, err := store.OpenWorkingCopy(main, store.NewFileSets(config.PushedFilesDir(main))).DiscardOffline()
+	switch {
+	case err != nil:
+		return err
+	case c.JSON:
+		return cli.PrintJSON(s.Out, pushResult{PushResponse: &api.PushResponse{Unchanged: !changed, Nodes: []api.NodePushResult{}}, ChangeResult: cli.ResultIfChanged(changed)})
+	case changed:
+		_, err = fmt.Fprintln(s.Out, "the node is not running; its edits were moved to", filepath.Join(filepath.Dir(main), store.SavedEditsDir))
+	default:
+		_, err = fmt.Fprintln(s.Out, cli.UnchangedPrefix, "the node is not running, and has no edits to discard; if it does not start, run quorumta check")
+	}
+	return err
+}
+
+// becomeWriterOf makes a root process continue as the account that maintains the directory of the configuration file
+// main. That account controls the stored copies and any symbolic links, so root must not act on them.
+func becomeWriterOf(main string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	dir := filepath.Dir(main)
+	for _, path := range []string{dir + "/.", filepath.Join(dir, config.LastGoodDir), config.PushedFilesDir(main)} {
+		var stat syscall.Stat_t
+		if syscall.Lstat(path, &stat) != nil || stat.Uid == 0 {
+			continue
+		}
+		group := int(stat.Gid)
+		if account, err := user.LookupId(fmt.Sprint(stat.Uid)); err == nil {
+			if group, err = strconv.Atoi(account.Gid); err != nil {
+				return err
+			}
+		}
+		return errors.Join(syscall.Setgroups(nil), syscall.Setgid(group), syscall.Setuid(int(stat.Uid)))
+	}
+	return nil
+}

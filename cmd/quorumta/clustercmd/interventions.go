@@ -1,0 +1,65 @@
+package clustercmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/internal/netutil"
+	"quorumta/mail"
+)
+
+// interventions describes each suspension, routing override and configuration on trial in one line.
+func interventions(status *api.Status) (lines []string) {
+	for _, o := range status.Suspensions {
+		lines = append(lines, fmt.Sprintf("%s %s is suspended%s; %s", o.Subject, o.Name, describeTerms(o.By, &o.At, o.Until, o.Reason), status.Waiting.ForSuspension(o)))
+	}
+	for _, r := range status.Reroutes {
+		lines = append(lines, fmt.Sprintf("domain %s is rerouted to %s%s", r.Domain, strings.Join(r.Hosts, ", "), describeTerms(r.By, r.At, r.Until, r.Reason)))
+	}
+	if trial, ok := status.Trial(); ok {
+		lines = append(lines, fmt.Sprintf("configuration %d is on trial, pushed%s", trial.Number, describeTerms(trial.By, &trial.At, &status.Unconfirmed.Until, trial.Changes)))
+	}
+	for i := range lines {
+		lines[i] = mail.Printable(lines[i])
+	}
+	return lines
+}
+
+// waitingLines says how much mail waits for each configured next hop that has a problem, and when an old count
+// was taken.
+func waitingLines(status *api.Status) (lines []string) {
+	for _, a := range status.Problems {
+		if !a.IsAboutSite() || status.Waiting == nil || (a.Impact == "" && !status.Waiting.Hop(a.Subject).Configured) {
+			continue
+		}
+		line := mail.Printable(fmt.Sprintf("next hop %s: %s", netutil.NextHopLabel(a.Subject), status.Waiting.ForHop(a.Subject)))
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	if note := status.Waiting.AgeNote(time.Now()); note != "" {
+		lines = append(lines, note)
+	}
+	return lines
+}
+
+// describeTerms says who has intervened, when, until when and why.
+func describeTerms(by string, at, until *api.Time, reason string) string {
+	text := " by " + cmp.Or(by, "an unknown user")
+	if at != nil && !at.IsZero() {
+		text += " at " + at.UTC().Format(time.RFC3339)
+	}
+	if until != nil {
+		text += ", until " + until.UTC().Format(time.RFC3339)
+	} else {
+		text += ", without an end"
+	}
+	if reason != "" {
+		text += " (" + reason + ")"
+	}
+	return text
+}

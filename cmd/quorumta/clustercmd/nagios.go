@@ -1,0 +1,113 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/admin/alert"
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/mail"
+)
+
+// The exit statuses of a Nagios plugin, other than 0.
+const (
+	checkWarning  cli.Exit = 1
+	checkCritical cli.Exit = 2
+	checkUnknown  cli.Exit = 3
+)
+
+// checkTimeout is below the ten seconds after which NRPE gives up on a plugin.
+const checkTimeout = 9 * time.Second
+
+// runCheck prints the cluster's state as a Nagios plugin does, and returns the exit status.
+func (c *statusCmd) runCheck(ctx context.Context, w io.Writer) error {
+	if c.JSON {
+		return printUnknown(w, "--nagios cannot be combined with --json")
+	}
+	client, err := c.Dial()
+	if err != nil {
+		return printUnknown(w, err.Error())
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	status, err := client.Status(ctx)
+	if err != nil && (errors.Is(err, api.ErrUnreachable) || ctx.Err() != nil) {
+		fmt.Fprintln(w, "QUORUMTA CRITICAL -", escapePipes(mail.Printable(err.Error())))
+		return checkCritical
+	}
+	if err != nil {
+		return printUnknown(w, err.Error())
+	}
+	return printCheck(w, status)
+}
+
+// printUnknown prints why the state could not be checked, and returns checkUnknown.
+func printUnknown(w io.Writer, reason string) error {
+	fmt.Fprintln(w, "QUORUMTA UNKNOWN -", escapePipes(mail.Printable(reason)))
+	return checkUnknown
+}
+
+// printCheck prints a line with the state, the worst problem and performance data, and then all alerts. It returns the
+// exit status, which suspensions, routing overrides and trials do not affect although it lists them.
+func printCheck(w io.Writer, status *api.Status) (exit error) {
+	alerts := slices.DeleteFunc(problemsOf(status), func(a api.Alert) bool { return a.Notice })
+	count := map[string]int{}
+	for _, a := range alerts {
+		count[alert.Severity(a)]++
+	}
+	up := len(slices.DeleteFunc(slices.Clone(status.Nodes), func(n api.Node) bool { return !n.Alive }))
+	line := fmt.Sprintf("OK - no alerts, %d of %d nodes up", up, len(status.Nodes))
+	switch {
+	case len(leaderlessShards(status.Shards)) == len(status.Shards):
+		line = "CRITICAL - no quorum: " + describeNoQuorum(status)
+		exit = checkCritical
+	case count[alert.Critical] > 0:
+		line = "CRITICAL - " + problemTitle(alerts[0])
+		exit = checkCritical
+	case len(alerts) > 0:
+		line = "WARNING - " + problemTitle(alerts[0])
+		exit = checkWarning
+	case status.ProblemsUnknown:
+		return printUnknown(w, "this node lacks the problems of other nodes; it has just started, cannot query them, or is a restricted witness")
+	}
+	var details strings.Builder
+	if verdict := status.Verdict(); exit == nil && verdict != api.VerdictFlowing {
+		line += "; " + mail.Printable(verdict)
+	}
+	if all := interventions(status); len(all) > 0 {
+		line += "; " + all[0]
+		if len(all) > 1 {
+			line += fmt.Sprintf("; and %d more", len(all)-1)
+			fmt.Fprintln(&details, strings.Join(all, "\n"))
+		}
+	}
+	for _, waiting := range waitingLines(status) {
+		fmt.Fprintln(&details, waiting)
+	}
+	printProblems(&details, alerts)
+	fmt.Fprintf(w, "QUORUMTA %s | critical=%d warnings=%d nodes_up=%d;;;0;%d queued=%s\n%s", escapePipes(line),
+		count[alert.Critical], count[alert.Warning], up, len(status.Nodes), queuedValue(status.Shards), escapePipes(details.String()))
+	return exit
+}
+
+// queuedValue returns the number of queued messages as performance data, in which U means unknown.
+func queuedValue(shards []api.Shard) string {
+	var total uint64
+	for _, s := range shards {
+		if s.QueuedUnknown {
+			return "U"
+		}
+		total += s.Queued
+	}
+	return fmt.Sprint(total)
+}
+
+// escapePipes replaces the character that starts a plugin's performance data.
+func escapePipes(text string) string { return strings.ReplaceAll(text, "|", "/") }

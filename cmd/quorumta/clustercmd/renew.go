@@ -1,0 +1,82 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
+)
+
+type renewCmd struct {
+	cli.Target
+	Node string `arg:"" optional:"" help:"Name of the node. Default: all nodes."`
+}
+
+// Run renews node certificates. It returns an error if any renewal fails.
+func (c *renewCmd) Run(ctx context.Context, s cli.Streams) error {
+	var failed error
+	type result struct {
+		*api.RenewResponse
+		cli.ChangeResult
+	}
+	renew := func(client *api.Client, ctx context.Context) (r result, err error) {
+		if r.RenewResponse, err = client.Renew(ctx, api.RenewRequest{Node: c.Node, By: cli.CurrentUser()}); err != nil {
+			return r, err
+		}
+		for _, m := range r.Members {
+			if m.Error == "" {
+				r.Add(cli.ResultForCount(1).Result)
+				continue
+			}
+			r.Add(*api.UnchangedResult(m.Name + ": " + m.Error))
+			failed = errors.Join(failed, fmt.Errorf("cannot renew the certificate of %s: %s", m.Name, m.Error))
+		}
+		return r, nil
+	}
+	err := cli.RunChangeQuery(ctx, &c.Target, s, renew, func(done result) error {
+		for _, m := range done.Members {
+			if m.Error == "" {
+				fmt.Fprintf(s.Out, "%s has a new certificate, valid until %s\n", m.Name, m.Expires.Format(time.DateOnly))
+			}
+		}
+		return nil
+	})
+	return errors.Join(err, failed)
+}
+
+// certificateExpiry returns the expiry date of a node's cluster certificate, or "-" if the node reported none.
+func certificateExpiry(own api.LocalStatus) string {
+	for _, c := range own.Certificates {
+		if c.Name == api.ClusterCertificate {
+			return c.Expires.Format(time.DateOnly)
+		}
+	}
+	return "-"
+}
+
+// expiryWarningPeriod is how long before its expiry a certificate causes a warning. It should have been
+// renewed by then.
+const expiryWarningPeriod = 14 * 24 * time.Hour
+
+// certificateWarnings returns a warning for each certificate that has expired, expires soon or is failing to
+// renew.
+func certificateWarnings(own api.LocalStatus, now time.Time) (all []string) {
+	for _, c := range own.Certificates {
+		left := c.Expires.Sub(now)
+		warning := fmt.Sprintf("the certificate %s expires on %s", c.Name, c.Expires.Local().Format(time.DateTime))
+		switch {
+		case left < 0:
+			warning = fmt.Sprintf("the certificate %s EXPIRED on %s", c.Name, c.Expires.Format(time.DateOnly))
+		case left > expiryWarningPeriod && c.Error == "":
+			continue
+		}
+		if c.Error != "" {
+			warning += ", and renewal is failing: " + c.Error
+		}
+		all = append(all, warning)
+	}
+	return all
+}

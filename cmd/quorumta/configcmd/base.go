@@ -1,0 +1,86 @@
+package configcmd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/textfile"
+)
+
+// maxBases limits the versions that an exported directory lists.
+const maxBases = 50
+
+// Base describes which version a directory was edited from.
+type Base struct {
+	// Digests is the value for api.PushRequest.Bases, and is "" if no base is recorded.
+	Digests string
+	// Own is set for the directory of a node that has stored a version.
+	Own bool
+	// State is nil unless the directory is a working copy.
+	State *config.DirectoryState
+	main  string
+}
+
+// ReadBase returns the base of the directory around the configuration file main. Call it before reading any other
+// file, so that a concurrent update makes the base look older and never newer.
+func ReadBase(main string) (Base, error) {
+	b := Base{State: config.ReadDirectoryState(main), main: main}
+	_, err := os.Stat(config.PushedFilesDir(main))
+	b.Own = err == nil
+	if b.State != nil {
+		b.Digests = b.State.Digest
+	}
+	text, err := textfile.Read(b.file())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return b, fmt.Errorf("cannot read which configuration the directory is based on: %w", err)
+	}
+	b.Digests = strings.TrimSpace(b.Digests + "\n" + string(text))
+	return b, nil
+}
+
+// file returns the path of the list of an export.
+func (b Base) file() string { return filepath.Join(filepath.Dir(b.main), store.BaseFile) }
+
+// Check returns an error if a working copy's files do not all come from its base.
+func (b Base) Check() error {
+	if b.State == nil {
+		return nil
+	}
+	text, err := textfile.Read(b.main)
+	if err != nil {
+		return err
+	}
+	_, shared, err := config.SplitFile(b.main, text)
+	switch source := config.Provenance(text); {
+	case err != nil:
+		return err
+	case b.State.Incoming[shared.Files] != "":
+		return errors.New("nothing was changed, because the node has not finished updating its directory; try again, or see quorumta cluster status")
+	case strings.HasPrefix(source, config.StoredProvenancePrefix) && len(b.State.Sources) > 0 && !slices.Contains(b.State.Sources, source):
+		return fmt.Errorf("nothing was changed, because %s was saved from an older version (%s), and would undo the later changes in quorumta cluster config list; "+
+			"run quorumta apply --discard, which saves your file, and repeat the edit, or use --force", b.main, strings.TrimPrefix(source, config.StoredProvenancePrefix))
+	}
+	return nil
+}
+
+// Record adds a version that an exported directory has pushed to its list.
+func (b Base) Record(digest string) error {
+	all := strings.Fields(b.Digests)
+	if b.Own || len(all) == 0 || slices.Contains(all, digest) {
+		return nil
+	}
+	all = append(all[max(0, len(all)-maxBases+1):], digest)
+	return os.WriteFile(b.file(), []byte(strings.Join(all, "\n")+"\n"), 0o600)
+}
+
+// writeBase records the base of a new export.
+func writeBase(dir, digest string) error {
+	return os.WriteFile(filepath.Join(dir, store.BaseFile), []byte(digest+"\n"), 0o600)
+}

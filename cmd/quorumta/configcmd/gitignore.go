@@ -1,0 +1,87 @@
+package configcmd
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/config/store"
+)
+
+const gitignore = ".gitignore"
+
+// globEscaper makes Git take a file name literally.
+var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", `\ `)
+
+// ignoreInGit makes Git ignore the files that match glob in the directory with the relative path name, or that
+// file itself if glob is "". It appends to the nearest .gitignore, which takes precedence over all others.
+func ignoreInGit(root *os.Root, name, glob string) error {
+	dir := name
+	if glob == "" {
+		dir = path.Dir(name)
+	}
+	for ; dir != "."; dir = path.Dir(dir) {
+		if _, err := root.Stat(path.Join(dir, gitignore)); err == nil {
+			break
+		}
+	}
+	relative, err := filepath.Rel(dir, name)
+	if err != nil {
+		return err
+	}
+	entry := path.Join("/", globEscaper.Replace(relative))
+	if glob != "" {
+		entry = strings.TrimSuffix(entry, "/") + "/" + glob
+	}
+	list := path.Join(dir, gitignore)
+	old, err := root.ReadFile(list)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	text := string(old)
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	if _, after, listed := strings.Cut("\n"+text, "\n"+entry+"\n"); listed && !strings.Contains("\n"+after, "\n!") {
+		return nil
+	}
+	return root.WriteFile(list, []byte(text+entry+"\n"), 0o600)
+}
+
+// ignoreSecrets makes Git ignore the named secrets of an export, and those that f would read if they were added. A
+// pipeline replaces the whole configuration, so Git also ignores the record of the base.
+func ignoreSecrets(dir string, f *config.File, secrets []string) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	errs := []error{ignoreInGit(root, store.BaseFile, "")}
+	for _, n := range f.Needs() {
+		name := filepath.Clean(n.Written)
+		switch {
+		case !n.Secret || !filepath.IsLocal(name) || !n.Pushable():
+		case n.Kind == schema.File:
+			errs = append(errs, ignoreInGit(root, name, ""))
+		case name != "." && n.Pattern != "": // at the top, the pattern may match other files too
+			errs = append(errs, ignoreInGit(root, name, n.Pattern))
+		}
+	}
+	for _, name := range secrets {
+		errs = append(errs, ignoreInGit(root, name, ""))
+	}
+	return errors.Join(errs...)
+}
+
+// isExport reports whether the directory is an export, or a checkout of one.
+func isExport(root *os.Root) bool {
+	text, _ := root.ReadFile(gitignore) // a missing file lists nothing
+	_, err := root.Stat(store.BaseFile)
+	return err == nil || slices.Contains(strings.Fields(string(text)), "/"+store.BaseFile)
+}

@@ -1,0 +1,62 @@
+package configcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/internal/textfile"
+)
+
+// workingCopyLevel is the first format version in which a configuration can carry its included files.
+const workingCopyLevel = 12
+
+// AwaitApply waits briefly until the node with the configuration file main can take part in a change, and reports
+// whether it keeps plain files instead of versions.
+func AwaitApply(ctx context.Context, client *api.Client, main string) (standalone bool, err error) {
+	text, err := textfile.Read(main)
+	if err != nil {
+		return false, fmt.Errorf("cannot read the configuration: %w", err)
+	}
+	f, err := config.DecodeLeniently(text, main, "")
+	if err != nil {
+		return false, err
+	}
+	if f.Cluster.ManagedBy == "files" {
+		return false, errors.New("this node is managed by its files (cluster.managed_by: files); deploy them to every node and run quorumta reload there")
+	}
+	for start := time.Now(); ; {
+		status, err := client.Status(ctx)
+		late := time.Since(start) > settleTimeout
+		switch {
+		case err != nil:
+			return false, err
+		case status.Control.Leader != "" && len(status.Nodes) > 0 && !awaitsPeers(status, start):
+			return isStandalone(f, status), nil
+		case late:
+			return false, fmt.Errorf("nothing was changed, because %w; quorumta reload changes only this node", api.ErrNoQuorum)
+		}
+		select {
+		case <-time.After(settlePause):
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+}
+
+// PrepareOwn completes dir, the directory of the node behind client, for an upload. chown allows changing the
+// owner of its files.
+func PrepareOwn(ctx context.Context, client *api.Client, dir *store.Directory, chown bool) error {
+	u, err := client.Upgrade(ctx)
+	if err != nil || u.Level < workingCopyLevel {
+		return err
+	}
+	if err := dir.AddIncludes(); err != nil || !chown {
+		return err
+	}
+	return dir.GiveToNode()
+}

@@ -1,0 +1,334 @@
+package importcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/config"
+	"quorumta/mail"
+	"quorumta/migrate"
+)
+
+// compareCmd implements "quorumta import compare", which tests a new configuration against the old mail
+// server or its logs.
+type compareCmd struct {
+	Config  string   `required:"" help:"New configuration file to test." placeholder:"FILE" type:"existingfile"`
+	Node    string   `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
+	Logs    []string `arg:"" optional:"" name:"log" help:"Postfix, Exim or Sendmail log files, oldest first. Rotated and compressed files are supported. Without log files, the command generates test messages from the old configuration and checks how the installed mail server would handle them." type:"existingfile"`
+	Old     string   `help:"Configuration file of the old mail server, for a comparison without logs. Default: the file that the new configuration was imported from." placeholder:"FILE" type:"existingfile"`
+	Program string   `help:"Name of the old mail server: postfix, exim or sendmail. Default: inferred from the name of its configuration file." placeholder:"NAME"`
+	Ask     bool     `help:"Whenever the new configuration would handle a message differently than the logs show, also check how the locally installed Postfix or Exim would handle it now."`
+	JSON    bool     `name:"json" help:"Print the output as JSON."`
+}
+
+// comparison is the result of the command. It is also the JSON output.
+type comparison struct {
+	Recipients int `json:"recipients"`
+	Same       int `json:"same"`
+	// NoDNS counts the recipients that could not be compared because DNS lookups failed.
+	NoDNS int `json:"no_dns,omitempty"`
+	// Groups lists the differences, largest group first.
+	Groups []*group `json:"groups"`
+	// Untold counts the results that depend on information missing from the logs, by the kind of information.
+	Untold map[string]int `json:"untold"`
+	// Unread counts the log lines with invalid addresses. Headless counts the recipients whose message arrived
+	// before the logs begin, so that the sender is unknown.
+	Unread   int `json:"unread"`
+	Headless int `json:"headless,omitempty"`
+	// LeftOut lists the aspects of mail that logs do not show.
+	LeftOut []string `json:"left_out"`
+}
+
+// group is a set of recipients whose results differ in the same way.
+type group struct {
+	Count int `json:"count"`
+	// Was is what the old relay did, Now is what the new configuration does, and By is the rule or router that
+	// decides it.
+	Was string `json:"was"`
+	Now string `json:"now"`
+	By  string `json:"by"`
+	// Hangs lists the information missing from the logs on which the result depends.
+	Hangs []string `json:"hangs,omitempty"`
+	// Like is the number of similar groups, with the same rule but other hosts or addresses, that were merged
+	// into this one.
+	Like int `json:"like,omitempty"`
+	// File and Line identify an example from the log. Asked is the old mail server's current result for that
+	// example.
+	File  string `json:"file"`
+	Line  string `json:"line"`
+	Asked string `json:"asked,omitempty"`
+
+	example migrate.LogRecipient
+}
+
+// exitDiffers is the exit status if some results differ or could not be compared, as with diff(1).
+const exitDiffers cli.Exit = 1
+
+// Run replays the logs or probes against the configuration and prints the differences.
+func (c *compareCmd) Run(ctx context.Context, s cli.Streams) error {
+	f, err := config.LoadAny(c.Config, c.Node)
+	if err != nil {
+		return err
+	}
+	if len(c.Logs) == 0 {
+		return c.runProbes(ctx, f, s)
+	}
+	j, err := newEvaluator(f, false)
+	if err != nil {
+		return err
+	}
+	defer j.close()
+	x := comparer{ctx: ctx, evaluator: j, comparison: comparison{Untold: map[string]int{}}, groups: map[string]*group{}, cache: map[string]*result{}, used: map[string]bool{}}
+	v := migrate.LogVisitor{Recipient: x.compareRecipient, Message: x.findExtraRecipients}
+	if err := migrate.ReadLogs(c.Logs, &v); err != nil {
+		return err
+	}
+	out := &x.comparison
+	out.LeftOut = x.leftOut(c.Logs)
+	if out.Headless = v.UnknownSender; out.Recipients+out.Headless == 0 && x.deferred {
+		return fmt.Errorf("%s: every delivery was deferred, so there is no result to compare; add later log files", strings.Join(c.Logs, ", "))
+	} else if out.Recipients+out.Headless == 0 {
+		return fmt.Errorf("%s: no Postfix, Exim or Sendmail mail records found; check that these are mail log files", strings.Join(c.Logs, ", "))
+	}
+	out.Groups = summarizeGroups(slices.Collect(maps.Values(x.groups)))
+	if c.Ask {
+		for _, g := range out.Groups {
+			g.Asked = oldReply(ctx, &g.example)
+		}
+	}
+	if c.JSON {
+		err = cli.PrintJSON(s.Out, out)
+	} else {
+		err = out.print(s.Out)
+	}
+	if err == nil && len(out.Groups)+out.NoDNS+out.Unread+out.Headless > 0 {
+		return exitDiffers
+	}
+	return err
+}
+
+// comparer compares the outcomes in the logs with the evaluator's results.
+type comparer struct {
+	comparison
+	ctx       context.Context
+	evaluator *evaluator
+	groups    map[string]*group
+	// cache holds recent results, keyed by client, sender and recipient.
+	cache map[string]*result
+	// used holds the log files that have a result, and deferred is set if any has a deferred delivery.
+	used     map[string]bool
+	deferred bool
+}
+
+// leftOut lists what the comparison of the log files has not covered.
+func (c *comparer) leftOut(files []string) []string {
+	all := []string{"senders after rewriting", "headers", "content rules", "filters", "TLS", "access to files and sockets", "bounces", "retries", "password checks"}
+	all = append(all, slices.Sorted(maps.Keys(c.Untold))...)
+	if !slices.Contains(all, unknownRates) {
+		all = append(all, unknownRates)
+	}
+	if c.deferred {
+		all = append(all, "deliveries that the logs show only as deferred")
+	}
+	for _, file := range files {
+		if !c.used[file] {
+			all = append(all, file+", in which no result was found")
+		}
+	}
+	return all
+}
+
+// maxCachedResults limits the size of comparer.cache.
+const maxCachedResults = 20_000
+
+// cachedResult returns what the new configuration does with r, from the cache if possible. It fails only if an
+// address is invalid.
+func (c *comparer) cachedResult(r *migrate.LogRecipient) (*result, error) {
+	key := strings.Join([]string{r.IP, r.Name, r.Helo, r.Login, r.Service, r.Sender, r.Original, r.Rejection, strconv.FormatInt(r.Size, 10)}, "\x00")
+	if now, ok := c.cache[key]; ok {
+		return now, nil
+	}
+	now, err := c.evaluator.evaluate(c.ctx, r)
+	now.dnsFailed = c.evaluator.resolver.checkAndClearFailed()
+	if errors.Is(err, mail.ErrBadAddress) {
+		return nil, err
+	}
+	if err != nil { // a node would defer the mail
+		now.reply, now.by = "451 4.3.0 "+err.Error(), evaluationFailed
+	}
+	if len(c.cache) >= maxCachedResults {
+		clear(c.cache)
+	}
+	c.cache[key] = &now
+	return &now, nil
+}
+
+// resultFor is like cachedResult, but recognizes mail that a content filter has handed back. The log does not
+// name the listener that received such mail, so the first one that accepts it without filtering is assumed.
+func (c *comparer) resultFor(r *migrate.LogRecipient) (*result, error) {
+	now, err := c.cachedResult(r)
+	if err != nil || !now.isFilteredBy(r.IP) {
+		return now, err
+	}
+	if before, _ := describeDifference(r, now); before == "" {
+		return now, nil
+	}
+	for _, l := range c.evaluator.file.Listeners {
+		reversed := *r
+		reversed.Service = l.Name
+		if other, err := c.cachedResult(&reversed); err == nil && !l.Local() && other.reply == "" && !other.isFilteredBy(r.IP) {
+			assumed := *other
+			assumed.unknowns = append(slices.Clone(other.unknowns), "the listener that took mail back from the content filter")
+			return &assumed, nil
+		}
+	}
+	return now, nil
+}
+
+// compareRecipient compares the logged outcome for one recipient with the new result, and updates the counts.
+func (c *comparer) compareRecipient(r migrate.LogRecipient) error {
+	if r.Deferred {
+		c.deferred = true
+		return c.ctx.Err() // a later line has the final outcome
+	}
+	c.Recipients++
+	c.used[r.File] = true
+	now, err := c.resultFor(&r)
+	if err != nil {
+		c.Unread++
+		return c.ctx.Err()
+	}
+	for _, unknown := range now.unknowns {
+		c.Untold[unknown]++
+	}
+	switch before, after := describeDifference(&r, now); {
+	case now.dnsFailed && (before != "" || now.reply != ""):
+		c.NoDNS++
+	case before != "":
+		c.addDifference(&r, now, before, after)
+	default:
+		c.Same++
+	}
+	return c.ctx.Err()
+}
+
+// findExtraRecipients records a difference for each address that would now receive the message but did not
+// according to the log.
+func (c *comparer) findExtraRecipients(all []migrate.LogRecipient) error {
+	got, changed := map[string]bool{}, map[string]bool{}
+	for i := range all {
+		got[strings.ToLower(all[i].To)] = true
+		if now, err := c.resultFor(&all[i]); err != nil || now.hopsFor(all[i].To) == nil {
+			changed[all[i].Original] = true // compareRecipient has already reported this
+		}
+	}
+	for i := range all {
+		if r := &all[i]; !changed[r.Original] {
+			changed[r.Original] = true
+			known, _ := c.resultFor(r)
+			now := *known
+			now.usedDNS = false // the set of recipients does not depend on DNS
+			for _, to := range slices.Sorted(maps.Keys(now.nextHops)) {
+				local, _, _ := strings.Cut(to, "@")
+				if !got[to] && !got[local] {
+					c.addDifference(r, &now, "sent to no additional recipient", "sent to "+to+" as well")
+				}
+			}
+		}
+	}
+	return c.ctx.Err()
+}
+
+// addDifference counts a difference in its group, creating the group with r as its example if necessary.
+func (c *comparer) addDifference(r *migrate.LogRecipient, now *result, before, after string) {
+	name := strings.Join([]string{before, after, now.by}, "\x00")
+	if c.groups[name] == nil {
+		dependencies := now.unknowns
+		if now.usedDNS && !slices.Contains(dependencies, unknownPastDNS) {
+			dependencies = append(slices.Clone(dependencies), unknownPastDNS)
+		}
+		c.groups[name] = &group{Was: before, Now: after, By: now.by, Hangs: dependencies, File: r.File, Line: r.Line, example: *r}
+	}
+	c.groups[name].Count++
+}
+
+// maxSimilarGroups is the maximum number of similar groups reported for one rule or router. Smaller groups are
+// merged into the last one.
+const maxSimilarGroups = 10
+
+// summarizeGroups sorts groups by size, largest first, and merges similar groups beyond maxSimilarGroups.
+func summarizeGroups(groups []*group) (out []*group) {
+	slices.SortFunc(groups, func(a, b *group) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.Line, b.Line)) })
+	similar := map[string][]*group{}
+	for _, g := range groups {
+		before, _, _ := strings.Cut(g.Was, " ")
+		now, _, _ := strings.Cut(g.Now, " ")
+		kind := strings.Join([]string{before, now, g.By}, "\x00")
+		if all := similar[kind]; len(all) == maxSimilarGroups {
+			all[maxSimilarGroups-1].Count += g.Count
+			all[maxSimilarGroups-1].Like++
+			continue
+		}
+		similar[kind] = append(similar[kind], g)
+		out = append(out, g)
+	}
+	slices.SortStableFunc(out, func(a, b *group) int { return b.Count - a.Count })
+	return out
+}
+
+// print writes the comparison as readable text.
+func (c *comparison) print(w io.Writer) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "of %d recipients, %d would get the same result\n", c.Recipients, c.Same)
+	if c.NoDNS > 0 {
+		fmt.Fprintf(&b, "%d could not be compared because DNS lookups failed; run the comparison again when DNS is working\n", c.NoDNS)
+	}
+	if c.Unread > 0 {
+		fmt.Fprintf(&b, "%d could not be compared because a logged address is invalid or has no domain\n", c.Unread)
+	}
+	if c.Headless > 0 {
+		fmt.Fprintf(&b, "%d more could not be compared because their messages arrived before these logs begin\n", c.Headless)
+	}
+	for _, g := range c.Groups {
+		g.print(&b)
+	}
+	for _, unknown := range slices.Sorted(maps.Keys(c.Untold)) {
+		fmt.Fprintf(&b, "\n%d results depend on %s.\n", c.Untold[unknown], unknown)
+	}
+	b.WriteString(verdict(len(c.Groups) > 0, c.NoDNS+c.Unread+c.Headless > 0, "", c.LeftOut))
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// verdict returns the last line of a comparison, which names what it has left out. exception qualifies a match.
+func verdict(differs, incomplete bool, exception string, leftOut []string) string {
+	result := "no difference was found" + exception
+	if differs {
+		result = "some mail would be handled differently"
+	} else if incomplete {
+		result = "unknown, because some mail could not be compared"
+	}
+	return "\nVerdict: " + result + ". These were not compared: " + strings.Join(leftOut, "; ") + ".\n"
+}
+
+// print writes the group and its example as readable text.
+func (g *group) print(b *strings.Builder) {
+	fmt.Fprintf(b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, mail.Printable(g.Was), mail.Printable(g.Now), g.By, g.File, mail.Printable(g.Line))
+	if g.Like > 0 {
+		fmt.Fprintf(b, "  includes %d similar differences for other hosts or addresses\n", g.Like)
+	}
+	if len(g.Hangs) > 0 {
+		fmt.Fprintf(b, "  the result may depend on %s\n", strings.Join(g.Hangs, ", "))
+	}
+	if g.Asked != "" {
+		fmt.Fprintf(b, "  current result from the old mail server: %s\n", mail.Printable(g.Asked))
+	}
+}

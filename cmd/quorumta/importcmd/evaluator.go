@@ -1,0 +1,392 @@
+package importcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"quorumta/config"
+	"quorumta/delivery/outgoing"
+	"quorumta/delivery/recipient"
+	"quorumta/delivery/route"
+	"quorumta/delivery/verify"
+	"quorumta/dns"
+	"quorumta/mail"
+	"quorumta/migrate"
+	"quorumta/node/compile"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
+	"quorumta/smtp/rules"
+)
+
+// evaluator determines what a configuration would do with a probe or a logged recipient. It is not safe for
+// concurrent use.
+type evaluator struct {
+	file     *config.File
+	resolver *resolver
+	opened   *compile.Opened
+	// connect and rcpt are the policy rules of those two SMTP stages.
+	connect, rcpt []rules.Rule
+	table         *route.Table
+	rewrites      rewrite.Rules
+	sources       policy.Sources
+	// outgoing holds the rewrites and header edits, and message the content of the current probe, if there is one.
+	outgoing outgoing.Rules
+	message  string
+	// current is the recipient being evaluated. The old relay's reply shows what DNS and the blocklists
+	// answered at the time.
+	current *migrate.LogRecipient
+	// unknowns collects the information missing from the logs on which the current result depends.
+	unknowns map[string]bool
+}
+
+// newEvaluator builds the policy rules, rewrite rules and routers of f. Evaluation performs DNS queries but
+// sends no mail. For probing, blocklists and SPF are queried and the routers do not resolve next hops.
+func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
+	j := &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{canonical: map[string]string{}}}
+	settings, err := compile.DNS(f)
+	if err != nil {
+		return nil, err
+	}
+	meter := noop.NewMeterProvider().Meter("")
+	if j.resolver.Resolver, err = dns.New(settings, 0, meter); err != nil {
+		return nil, err
+	}
+	tables, err := compile.NewDirectories(meter)
+	if err != nil {
+		return nil, err
+	}
+	if j.opened, err = tables.Open(f); err != nil {
+		return nil, err
+	}
+	if j.connect, err = compile.Stage(f, f.Policy.Connect, config.ConnectVariableGroups()...); err != nil {
+		return nil, err
+	}
+	if j.rcpt, err = compile.Stage(f, f.Policy.RCPT); err != nil {
+		return nil, err
+	}
+	if j.rewrites, err = compile.Rewrites(f); err != nil {
+		return nil, err
+	}
+	j.outgoing.Rewrites = j.rewrites
+	if j.outgoing.Edits, err = compile.HeaderEdits(f); err != nil {
+		return nil, err
+	}
+	options := route.Options{Resolver: j.resolver}
+	if probing {
+		options.Resolver = namesOnly{}
+	}
+	if j.table, err = compile.Routers(f, options, j.opened.Tables, slog.New(slog.DiscardHandler)); err != nil {
+		return nil, err
+	}
+	if j.sources = j.policySources(); probing { // the old server makes these queries now, too
+		j.sources.Listed, j.sources.SPF = j.resolver.blocklists(), j.resolver.checkSPF
+	}
+	return j, nil
+}
+
+// unknownPastDNS labels results that depend on DNS data that may have changed since the log was written.
+const unknownPastDNS = "DNS records as they were at the time"
+
+// unknownRates labels results that depend on how much the client has sent.
+const unknownRates = "rate limits"
+
+// policySources returns stand-ins for the external checks that policy rules can call. They infer the answer
+// from the log where possible; otherwise they return a neutral answer and record it in unknowns.
+func (e *evaluator) policySources() policy.Sources {
+	markUnknown := func(unknown string) { e.unknowns[unknown] = true }
+	return policy.Sources{
+		Rejection: func(ctx context.Context, f *policy.Input) (string, error) {
+			if e.current.Original == "" { // the client was rejected before it named a recipient
+				return "", nil
+			}
+			facts := *f
+			facts.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
+			return verify.Refusal(ctx, e.table, &facts)
+		},
+		AcceptsMail: func(ctx context.Context, domain string) (bool, error) {
+			if strings.Contains(e.current.Rejection, "Domain not found") {
+				return false, nil
+			}
+			accepts, err := e.resolver.TakesMail(ctx, domain)
+			if !accepts {
+				markUnknown(unknownPastDNS)
+			}
+			return accepts, err
+		},
+		Listed: func(_ context.Context, zone, _ string) (string, error) {
+			if strings.Contains(e.current.Rejection, zone) {
+				return "listed at the time", nil
+			}
+			markUnknown("block lists")
+			return "", nil
+		},
+		SPF: func(context.Context, *policy.Input) (string, error) { markUnknown("SPF"); return "none", nil },
+		Verified: func(context.Context, *policy.Input) (bool, error) {
+			markUnknown("address verification callouts")
+			return true, nil
+		},
+		SenderVerified: func(context.Context, *policy.Input) (bool, error) {
+			markUnknown("address verification callouts")
+			return true, nil
+		},
+		PolicyService: func(context.Context, string, *policy.Input) (string, error) {
+			markUnknown("policy services")
+			return "DUNNO", nil
+		},
+		Used: func(context.Context, string, *policy.Input) (int64, error) { markUnknown(unknownRates); return 0, nil },
+	}
+}
+
+// close releases the lookup tables and the resolver.
+func (e *evaluator) close() {
+	e.opened.Discard()
+	e.resolver.Close()
+}
+
+// servicePorts maps service names in logs to port suffixes of listener addresses.
+var servicePorts = map[string]string{"submission": ":587", "submissions": ":465", "smtps": ":465"}
+
+// listenerFor returns the name of the listener that corresponds to the logged service, or "" if there is none.
+func (e *evaluator) listenerFor(r *migrate.LogRecipient) string {
+	port := servicePorts[r.Service]
+	if port == "" && r.Service != "" && strings.Trim(r.Service, "0123456789") == "" {
+		port = ":" + r.Service
+	}
+	if port == "" {
+		port = ":25"
+	}
+	for _, l := range e.file.Listeners {
+		if l.Name == r.Service {
+			return l.Name
+		}
+	}
+	for _, l := range e.file.Listeners {
+		if strings.HasSuffix(l.Address, port) && (r.Login == "" || len(l.Logins) > 0) {
+			return l.Name
+		}
+	}
+	for _, l := range e.file.Listeners {
+		if r.Login != "" && len(l.Logins) > 0 {
+			return l.Name
+		}
+	}
+	return ""
+}
+
+// facts builds the policy variables for a logged recipient.
+func (e *evaluator) facts(ctx context.Context, r *migrate.LogRecipient) (*policy.Input, error) {
+	f := &policy.Input{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: e.listenerFor(r), Size: r.Size, Recipients: 1}
+	f.ClientIP, _ = netip.ParseAddr(r.IP)
+	if f.Helo == "" && r.Rejection == "" { // the log omits the HELO name, but it was accepted
+		if f.Helo = r.Name; f.Helo == "" {
+			f.Helo = "[" + r.IP + "]"
+		}
+	}
+	var err error
+	if f.Sender, err = mail.ParseAddress(r.Sender); err != nil {
+		return nil, err
+	}
+	if f.Rcpt = mail.Address(e.file.Postmaster); r.Original != "" {
+		if f.Rcpt, err = mail.ParseAddress(r.Original); err != nil {
+			return nil, err
+		}
+	}
+	for _, a := range []*mail.Address{&f.Sender, &f.Rcpt} {
+		if a.Domain == "" && a.Local != "" {
+			a.Domain = e.file.Hostname
+		}
+	}
+	f.Queries = policy.NewQueryCache(ctx, 10*time.Second, &e.sources)
+	return f, nil
+}
+
+// evaluate runs the policy rules and routers for a logged recipient and returns the result.
+func (e *evaluator) evaluate(ctx context.Context, r *migrate.LogRecipient) (result, error) {
+	clear(e.unknowns)
+	e.current = r
+	out := result{nextHops: map[string][]hop{}}
+	f, err := e.facts(ctx, r)
+	if err != nil {
+		return out, err
+	}
+	isPostmaster := strings.EqualFold(f.Rcpt.Local, "postmaster") && strings.EqualFold(f.Rcpt.Domain, e.file.Hostname)
+	if isPostmaster { // always accepted (RFC 5321, section 4.5.1)
+		f.Rcpt, out.by = mail.Address(e.file.Postmaster), "rule postmaster"
+	}
+	to := []mail.Recipient{{Address: f.Rcpt}}
+	if !f.ClientIP.IsValid() && !isPostmaster { // mail from a local program has no client to check
+		to[0].Address = e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
+	} else if !isPostmaster {
+		if to, err = e.applyPolicy(f, &out); err != nil || out.reply != "" {
+			out.unknowns = e.sortedUnknowns()
+			return out, err
+		}
+	}
+	f.Sender = e.rewriteAddress(f, f.Sender, rewrite.EnvelopeFrom)
+	out.sender = f.Sender.String()
+	for _, x := range to {
+		facts := *f
+		if facts.Rcpt = x.Address; r.Rejection == "" {
+			err = cmp.Or(err, e.routeRecipient(ctx, &out, route.Request{Facts: &facts}, map[string]bool{}))
+		}
+	}
+	out.unknowns = e.sortedUnknowns()
+	return out, err
+}
+
+// sizeAllowance is the number of bytes that the old relay may have added to a message before logging its size.
+const sizeAllowance = 2_000
+
+// applyPolicy applies the size limit and the connect and RCPT rules, and records the decision in out. It
+// returns the recipients to route, or none if the mail is rejected, deferred or discarded.
+func (e *evaluator) applyPolicy(f *policy.Input, out *result) ([]mail.Recipient, error) {
+	if limit := int64(e.file.Limits.Message); limit > 0 && f.Size > limit+sizeAllowance {
+		out.by, out.reply = "limits.message", fmt.Sprintf("552 5.3.4 more than %d bytes", limit)
+		return nil, nil
+	}
+	o, err := rules.Decide(e.connect, &policy.Input{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Queries: f.Queries}}, nil)
+	decisions := [][]rules.EvaluatedEffects{o.Said}
+	if err == nil && o.Do != policy.Reject && o.Do != policy.Defer {
+		f.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
+		f.Vars = o.Vars
+		if o, err = rules.Decide(e.rcpt, f, nil); o.Do == "" {
+			if o.Decision = o.IfRefused; o.Do == "" {
+				o.Do = policy.Reject
+			}
+		}
+		decisions[0] = append(decisions[0], o.Said...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out.by, out.held = "rule "+o.Rule, o.Do == policy.Hold
+	switch o.Do {
+	case policy.Reject, policy.Defer:
+		if o.Reply.Code == 0 {
+			o.Reply = o.Do.Reply()
+		}
+		out.reply = o.Reply.String()
+		return nil, nil
+	case policy.Discard:
+		return nil, nil
+	}
+	to := rules.Message{Recipients: []mail.Recipient{{Address: e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)}}}
+	return to.WithRedirects(decisions).Recipients, nil
+}
+
+// rewriteAddress returns a as rewritten by the rules for the given place. It returns a unchanged if no rule
+// matches or rewriting fails.
+func (e *evaluator) rewriteAddress(f *policy.Input, a mail.Address, in rewrite.Place) mail.Address {
+	if steps, err := e.rewrites.Rewrite(f, a, in, true); err == nil && len(steps) > 0 {
+		return steps[len(steps)-1].Address
+	}
+	return a
+}
+
+// sortedUnknowns returns, in sorted order, the missing information on which the last result depended.
+func (e *evaluator) sortedUnknowns() []string { return slices.Sorted(maps.Keys(e.unknowns)) }
+
+// maxRouted limits the addresses that are routed for one recipient.
+const maxRouted = 10_000
+
+// errLoop is returned when alias expansion is too deep or too large.
+var errLoop = errors.New("alias loop detected")
+
+// routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure
+// in out.
+func (e *evaluator) routeRecipient(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {
+	if out.routed++; len(q.Ancestors) > 30 || out.routed > maxRouted {
+		return errLoop
+	}
+	d := e.table.Route(ctx, q)
+	name := strings.ToLower(q.Facts.Rcpt.String())
+	switch d.Kind {
+	case route.Deliver:
+		out.by = "router " + d.Router
+		for _, h := range d.Target.Hosts {
+			port := strconv.Itoa(int(h.Port))
+			out.nextHops[name] = append(out.nextHops[name], hop{strings.ToLower(strings.TrimSuffix(h.Name, ".")), port}, hop{h.Addr.String(), port})
+			if e.current.Program != "" && d.Target.Named { // a log may have the canonical name
+				out.nextHops[name] = append(out.nextHops[name], hop{e.resolver.canonicalName(ctx, h.Name), port})
+			}
+		}
+		if len(d.Target.Hosts) == 0 {
+			out.nextHops[name] = append(out.nextHops[name], hop{})
+		}
+		out.usedDNS = out.usedDNS || !d.Target.Named
+		out.routes = append(out.routes, migrate.ProbeRoute{Address: name, Hop: e.firstHop(d.Target)})
+		if e.message != "" && len(d.Target.Hosts) > 0 {
+			return e.addOutboundForm(ctx, out, q.Facts, &d)
+		}
+	case route.Expand:
+		out.by = "router " + d.Router
+		delete(seen, recipient.DedupKey(q.Facts.Rcpt, q.Item)) // as on a node, an expanded address may appear again
+		for _, c := range d.Into {
+			key := recipient.DedupKey(c.Address, c.Item)
+			if !c.Self && seen[key] {
+				continue
+			}
+			seen[key] = true
+			facts := *q.Facts
+			facts.Rcpt = c.Address
+			next := route.Request{Facts: &facts, Item: c.Item, Ancestors: append([]route.Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)}
+			if err := e.routeRecipient(ctx, out, next, seen); err != nil {
+				return err
+			}
+		}
+	default:
+		out.by = "router " + d.Router
+		out.failure, out.deferred = d.Reply.String(), d.Kind == route.Defer
+		out.routes = append(out.routes, migrate.ProbeRoute{Hop: map[bool]string{false: migrate.HopBounced, true: migrate.HopDeferred}[out.deferred]})
+	}
+	return nil
+}
+
+// addOutboundForm records what the next hop receives for a recipient. The sender and the header are those for the
+// first recipient.
+func (e *evaluator) addOutboundForm(ctx context.Context, out *result, f *policy.Input, d *route.Decision) error {
+	to := []mail.Recipient{{Address: f.Rcpt}}
+	if err := e.outgoing.RewriteRecipients(d.Target.Transport, to, func(int) *policy.Input { return f }, true); err != nil {
+		return err
+	}
+	if out.form == nil {
+		form, err := e.outgoing.Prepare(ctx, outgoing.Input{
+			Content: strings.NewReader(e.message), Size: int64(len(e.message)), Facts: f, From: f.Sender, Transport: d.Target.Transport, UTF8: true,
+			Add: d.Handling.Add, Remove: d.Handling.Remove,
+		})
+		if err != nil {
+			return err
+		}
+		header, _ := io.ReadAll(form.Content) // it is in memory
+		out.form = &migrate.OutboundMessage{Sender: form.From.String(), Header: migrate.UnfoldHeaderFields(string(header)), Whole: true}
+	}
+	out.form.Recipients = append(out.form.Recipients, to[0].Address.String())
+	return nil
+}
+
+// firstHop returns the first next hop of a target as a value for migrate.ProbeRoute.
+func (e *evaluator) firstHop(t route.Target) string {
+	if slices.ContainsFunc(e.file.Transports, func(x config.Transport) bool { return x.Name == t.Transport && x.Discard != nil }) {
+		return migrate.HopDiscarded
+	}
+	if len(t.Hosts) == 0 {
+		return migrate.HopLocal
+	}
+	name, port := strings.TrimSuffix(t.Hosts[0].Name, "."), strconv.Itoa(int(t.Hosts[0].Port))
+	if domain, ok := strings.CutSuffix(name, mxSuffix); ok {
+		return migrate.MXHop(domain, port)
+	}
+	return migrate.HostHop(name, port)
+}

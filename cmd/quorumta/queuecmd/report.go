@@ -1,0 +1,81 @@
+package queuecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"quorumta/admin/api"
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/mail"
+)
+
+// MERGED(report) implements "quorumta report", which prints a month's mail by application or by day.
+
+// ReportCommand is the command line of "quorumta report".
+type ReportCommand struct {
+	cli.Target
+	Month       string   `help:"Month to report on, in UTC: one such as 2026-11, or last. Default: the current month." placeholder:"MONTH"`
+	Application []string `help:"Report only on this application: a name, login:NAME or client:ADDRESS. Can be repeated." aliases:"app" sep:"none" placeholder:"NAME"`
+	Daily       bool     `help:"Print a row for each day instead of each application. The JSON output always has both."`
+	CSV         bool     `help:"Print CSV." name:"csv"`
+}
+
+// Validate rejects invalid months, empty selections and conflicting flags.
+func (c *ReportCommand) Validate(k *kong.Context) error {
+	if c.CSV && c.JSON {
+		return errors.New("--csv cannot be combined with --json")
+	}
+	if _, err := api.ParseMonth(c.Month, time.Now()); err != nil {
+		return fmt.Errorf("--month: %w", err)
+	}
+	return cli.RejectEmpty(k, "month", "application")
+}
+
+// Run prints the report. The caveats are part of every format, so that they stay with a saved copy.
+func (c *ReportCommand) Run(ctx context.Context, s cli.Streams) error {
+	request := func(client *api.Client, ctx context.Context) (*api.MonthlyReport, error) {
+		return client.Report(ctx, api.ReportRequest{Month: c.Month, Applications: c.Application})
+	}
+	return cli.RunQuery(ctx, &c.Target, s, request, func(report *api.MonthlyReport) error {
+		if !c.CSV {
+			return printReportTable(s.Out, report, c.Daily)
+		}
+		for _, reason := range report.Missing {
+			fmt.Fprintln(s.Err, "the report is incomplete:", mail.Printable(reason))
+		}
+		return report.WriteCSV(s.Out, c.Daily)
+	})
+}
+
+// printReportTable prints a title, the caveats, a row for each application or day, and the total.
+func printReportTable(out io.Writer, report *api.MonthlyReport, daily bool) error {
+	w := cli.NewTable(out, 0)
+	title := "Mail accepted in " + report.Month + " (UTC)"
+	if len(report.Selected) > 0 {
+		title += " from " + strings.Join(report.Selected, ", ")
+	}
+	fmt.Fprintln(w, mail.Printable(title)+". All columns but MESSAGES count recipients.")
+	for _, caveat := range report.Caveats() {
+		fmt.Fprintln(w, mail.Printable(caveat))
+	}
+	heading := "APPLICATION"
+	rows := report.Applications
+	if daily {
+		heading = "DAY"
+		rows = report.Days
+	}
+	fmt.Fprintln(w, "\n"+heading+"\tMESSAGES\tACCEPTED\tDELIVERED\tFAILED\tREMOVED\tQUEUED\tIN 10S\tIN 1M\tIN 1H")
+	for _, r := range append(slices.Clone(rows), report.Total) {
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", mail.Printable(cmp.Or(r.Application, r.Day, "TOTAL")),
+			r.Messages, r.Accepted, r.Delivered, r.Failed, r.Removed, r.Queued, strings.Join(r.Percentages("%", "-"), "\t"))
+	}
+	return w.Flush()
+}

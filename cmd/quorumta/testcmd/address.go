@@ -1,0 +1,334 @@
+package testcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net/netip"
+	"strings"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"quorumta/cmd/quorumta/cli"
+	"quorumta/config"
+	"quorumta/delivery/explain"
+	"quorumta/delivery/outgoing"
+	"quorumta/delivery/recipient"
+	"quorumta/delivery/retry"
+	"quorumta/delivery/route"
+	"quorumta/dns"
+	"quorumta/mail"
+	"quorumta/mail/header"
+	"quorumta/node/compile"
+	"quorumta/policy"
+)
+
+// maxExpansions limits the number of addresses from alias expansion that are routed.
+const maxExpansions = 10_000
+
+// The exit statuses of "test address". They follow Exim's -bt.
+const (
+	exitDeferred cli.Exit = 1
+	exitBounced  cli.Exit = 2
+)
+
+// messageFlags holds the flags that describe the simulated client and message to policy expressions.
+type messageFlags struct {
+	Sender   string `help:"Envelope sender. Default: the null sender (<>)." placeholder:"ADDRESS"`
+	Client   string `help:"IP address of the client." placeholder:"IP"`
+	Login    string `help:"User name that the client has authenticated as."`
+	Helo     string `help:"HELO or EHLO name of the client."`
+	Listener string `help:"Name of the listener that receives the message."`
+	Size     int64  `help:"Message size in bytes."`
+	// Header holds complete header fields.
+	Header []string `help:"Message header in the form 'Name: value'. Can be repeated." placeholder:"FIELD" sep:"none"`
+}
+
+// facts builds the policy variables from the flags, for the recipient to. Pass the null address if there is no
+// recipient.
+func (m *messageFlags) facts(to mail.Address) (*policy.Input, error) {
+	f := &policy.Input{Login: m.Login, Helo: m.Helo, Listener: m.Listener, Size: m.Size, Recipients: 1, Rcpt: to}
+	var text strings.Builder
+	for _, field := range m.Header {
+		name, _, ok := strings.Cut(field, ":")
+		if !ok || !header.IsName(name) {
+			return nil, cli.UsageError{Text: "--header " + field + ": expected a header in the form 'Name: value'"}
+		}
+		text.WriteString(field + "\r\n")
+	}
+	f.Header = func() (map[string]string, error) { return header.ValuesByName([]byte(text.String())), nil }
+	var err error
+	if m.Client != "" {
+		if f.ClientIP, err = netip.ParseAddr(m.Client); err != nil {
+			return nil, cli.UsageError{Text: "--client " + m.Client + ": not a valid IP address"}
+		}
+	}
+	if f.Sender, err = mail.ParseAddress(m.Sender); err != nil {
+		return nil, cli.UsageError{Text: fmt.Sprintf("--sender %s: %v", m.Sender, err)}
+	}
+	return f, nil
+}
+
+// addressCmd implements "quorumta test address", the equivalent of Exim's -bt.
+type addressCmd struct {
+	Address string `arg:"" help:"Recipient address."`
+	messageFlags
+	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node   string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
+	JSON   bool   `help:"Print the output as JSON." name:"json"`
+}
+
+// routeResult is the routing result for one address. It is also the JSON output.
+type routeResult struct {
+	Address string `json:"address"`
+	// Rewrites lists the changes to the envelope before routing. Rewritten is the recipient that was routed in the
+	// place of Address, if they differ. Only the top-level result has these fields.
+	Rewrites  []envelopeRewrite `json:"rewrites,omitempty"`
+	Rewritten string            `json:"rewritten,omitempty"`
+	// Item is "|command" or "/file" if the alias target is a pipe or a file.
+	Item string `json:"item,omitempty"`
+	// Trace holds the routers' decisions and the settings of the destination. Its Result is "duplicate" for an
+	// address that appears elsewhere in the tree.
+	explain.Trace
+	// Out describes how the message would be sent and retried.
+	Out *deliveryPreview `json:"out,omitempty"`
+	// ErrorsTo is the address that receives bounces, or nil if they go to the sender.
+	ErrorsTo      *string  `json:"errors_to,omitempty"`
+	HeadersAdd    []string `json:"headers_add,omitempty"`
+	HeadersRemove []string `json:"headers_remove,omitempty"`
+	Data          string   `json:"address_data,omitempty"`
+	// Into holds the results for the addresses that this one expands to.
+	Into []*routeResult `json:"into,omitempty"`
+}
+
+// Run rewrites and routes the address, and prints the result. Its exit status shows whether the mail would be
+// delivered, deferred or bounced.
+func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
+	to, err := mail.ParseAddress(c.Address)
+	if err != nil || to.IsNull() {
+		return cli.UsageError{Text: fmt.Sprintf("%s is not a valid email address; use the form user@domain", c.Address)}
+	}
+	f, err := config.LoadAny(c.Config, c.Node)
+	if err != nil {
+		return err
+	}
+	postmaster := isPostmaster(f, to)
+	if to == (mail.Address{Local: "postmaster"}) {
+		to = mail.Address(f.Postmaster) // RFC 5321, section 4.5.1
+	}
+	facts, err := c.facts(to)
+	if err != nil {
+		return err
+	}
+	t, err := newSimulator(f, s.Err)
+	if err != nil {
+		return err
+	}
+	defer t.resolver.Close()
+	a, err := t.routeEnvelope(ctx, f, facts, postmaster)
+	if err != nil {
+		return err
+	}
+	if c.JSON {
+		if err := cli.PrintJSON(s.Out, a); err != nil {
+			return err
+		}
+	} else if err := printTree(s.Out, a, ""); err != nil {
+		return err
+	}
+	return a.exitStatus()
+}
+
+// exitStatus returns exitBounced if any address in the tree would bounce, otherwise exitDeferred if any would
+// be deferred, and otherwise nil.
+func (a *routeResult) exitStatus() error {
+	worst := cli.Exit(0)
+	a.walk(func(a *routeResult) {
+		switch {
+		case a.Result == "fail":
+			worst = exitBounced
+		case a.Result == "defer" && worst == 0:
+			worst = exitDeferred
+		}
+	})
+	if worst == 0 {
+		return nil
+	}
+	return worst
+}
+
+// walk calls f for a and all its descendants, parents first.
+func (a *routeResult) walk(f func(*routeResult)) {
+	f(a)
+	for _, child := range a.Into {
+		child.walk(f)
+	}
+}
+
+// simulator runs the routers of a configuration without a node.
+type simulator struct {
+	table    *route.Table
+	resolver *dns.Resolver
+	tracer   explain.Tracer
+	retries  *retry.Rules
+	// If the rules for outbound mail cannot be loaded, outgoing is nil and outgoingErr holds the reason.
+	outgoing    *outgoing.Rules
+	outgoingErr error
+	// isUntrusted reports whether the simulated client is not one of ours.
+	isUntrusted func(*policy.Input) bool
+	// noSecrets is set if the user may not read the node's secrets, so that outgoingErr says nothing about the node.
+	noSecrets bool
+	// author is the sender before routeEnvelope has rewritten it, and utf8 is set if the envelope needs SMTPUTF8.
+	author mail.Address
+	utf8   bool
+	// seen holds the addresses that receive the mail or are still to be routed. shown counts the addresses
+	// produced by alias expansion.
+	seen  map[string]bool
+	shown int
+}
+
+// newSimulator builds the resolver, lookup tables and routers of f. The caller must close the resolver.
+func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
+	settings, err := compile.DNS(f)
+	if err != nil {
+		return nil, err
+	}
+	t := &simulator{seen: map[string]bool{}}
+	if t.resolver, err = dns.New(settings, 0, noop.NewMeterProvider().Meter("")); err != nil {
+		return nil, err
+	}
+	log := slog.New(slog.NewTextHandler(warnings, nil))
+	opened, err := openTables(f)
+	if err != nil {
+		return nil, err
+	}
+	if t.table, err = compile.Routers(f, route.Options{Resolver: t.resolver, Own: newLoopGuard(f).MemberAt}, opened.Tables, log); err != nil {
+		return nil, err
+	}
+	return t, t.setUpTracer(f, log)
+}
+
+// route routes an address and, recursively, the addresses that it expands to. inherited is the handling inherited
+// from its ancestors.
+func (s *simulator) route(ctx context.Context, q route.Request, inherited mail.Handling) *routeResult {
+	rcpt := q.Facts.Rcpt
+	a := &routeResult{Address: rcpt.String(), Item: q.Item}
+	var d route.Decision
+	a.Trace, d = s.tracer.Trace(ctx, q, &mail.Envelope{From: q.Facts.Sender})
+	handling := inherited.Merge(d.Handling)
+	switch a.Result {
+	case "deliver":
+		a.addHandling(handling)
+		a.Out = s.previewDelivery(ctx, q, handling, d.Target.Transport, len(a.Hosts) == 0)
+		a.addFailure(cmp.Or(a.Out.failure, s.checkCredentials(d, q.Facts)))
+	case "expand", "discard":
+		delete(s.seen, recipient.DedupKey(rcpt, q.Item)) // as on a node, an expanded address may appear again
+		follow := make([]bool, len(d.Into))
+		for i, c := range d.Into {
+			key := recipient.DedupKey(c.Address, c.Item)
+			follow[i] = (c.Self || !s.seen[key]) && s.shown < maxExpansions
+			if follow[i] {
+				s.seen[key] = true
+				s.shown++
+			}
+		}
+		for i, c := range d.Into {
+			if !follow[i] {
+				a.Into = append(a.Into, &routeResult{Address: c.Address.String(), Item: c.Item, Trace: explain.Trace{Steps: []route.Step{}, Result: "duplicate"}})
+				continue
+			}
+			a.Into = append(a.Into, s.routeChild(ctx, q, c, d.Router, inherited, handling))
+		}
+	}
+	return a
+}
+
+// routeChild routes c, one of the addresses that router produced when it expanded parent.
+func (s *simulator) routeChild(ctx context.Context, parent route.Request, c route.Child, router string, inherited, handling mail.Handling) *routeResult {
+	if c.Self {
+		handling = inherited
+	}
+	facts := *parent.Facts
+	facts.Rcpt, facts.Data = c.Address, handling.Data
+	ancestors := append([]route.Ancestor{{Address: parent.Facts.Rcpt, Router: router}}, parent.Ancestors...)
+	return s.route(ctx, route.Request{Facts: &facts, Item: c.Item, Ancestors: ancestors, Explain: true}, handling)
+}
+
+// addFailure changes the result to what a node does if delivery fails with err, unless that is nil or means only
+// that the user may not read a file.
+func (a *routeResult) addFailure(err error) {
+	if err == nil || errors.Is(err, fs.ErrPermission) {
+		return
+	}
+	a.Result, a.Reply = "defer", "451 4.3.5 "+err.Error()
+	if r, ok := errors.AsType[*outgoing.PrepareError](err); ok {
+		if a.Reply = r.Reply.String(); r.Reply.Permanent() {
+			a.Result = "fail"
+		}
+	}
+}
+
+// addHandling records the bounce address, header changes and address data that the routers set.
+func (a *routeResult) addHandling(handling mail.Handling) {
+	if handling.Errors != nil {
+		to := handling.Errors.String()
+		a.ErrorsTo = &to
+	}
+	a.HeadersAdd, a.HeadersRemove, a.Data = handling.Add, handling.Remove, handling.Data
+}
+
+// printTree prints a routing result and its expansions as an indented tree.
+func printTree(w io.Writer, a *routeResult, indent string) error {
+	var b strings.Builder
+	name := a.Address
+	if a.Item != "" {
+		name += " = " + a.Item
+	}
+	fmt.Fprintf(&b, "%s%s\n", indent, name)
+	for _, r := range a.Rewrites {
+		fmt.Fprintf(&b, "%s  %s\n", indent, mail.Printable(r.String()))
+	}
+	for _, line := range a.Lines() {
+		fmt.Fprintf(&b, "%s  %s\n", indent, mail.Printable(line))
+	}
+	switch {
+	case a.Out != nil:
+		a.writeHandling(&b, indent+"    ")
+		for _, line := range a.Out.lines() {
+			fmt.Fprintf(&b, "%s    %s\n", indent, mail.Printable(line))
+		}
+	case a.Result == "duplicate":
+		fmt.Fprintf(&b, "%s  → duplicate of another recipient\n", indent)
+	case a.Result == "discard":
+		fmt.Fprintf(&b, "%s  → discarded\n", indent)
+	}
+	if _, err := io.WriteString(w, b.String()); err != nil {
+		return err
+	}
+	for _, child := range a.Into {
+		if err := printTree(w, child, indent+"    "); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeHandling writes the bounce address, header changes and address data that the routers set.
+func (a *routeResult) writeHandling(b *strings.Builder, indent string) {
+	if a.ErrorsTo != nil {
+		fmt.Fprintf(b, "%sbounces go to <%s>\n", indent, *a.ErrorsTo)
+	}
+	for _, field := range a.HeadersAdd {
+		fmt.Fprintf(b, "%sadds %s\n", indent, mail.Printable(field))
+	}
+	for _, name := range a.HeadersRemove {
+		fmt.Fprintf(b, "%sremoves %s\n", indent, name)
+	}
+	if a.Data != "" {
+		fmt.Fprintf(b, "%sdata %s\n", indent, mail.Printable(a.Data))
+	}
+}

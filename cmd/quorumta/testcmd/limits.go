@@ -1,0 +1,57 @@
+package testcmd
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/delivery/limit"
+)
+
+// These patterns match a string in a condition, and the variables that a site rule takes from the first message.
+var (
+	stringLiteral  = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
+	routerVariable = regexp.MustCompile(`\brouter\b`)
+	domainVariable = regexp.MustCompile(`\brcpt\s*\.\s*domain\b`)
+)
+
+// limitCaveat returns why the named site rule may not apply at a destination with configured hosts, or "". A node
+// chooses the rule for the first message that it routes there, which may have another domain or router.
+func limitCaveat(f *config.File, rule string, dest limit.Destination) string {
+	own := slices.IndexFunc(f.Routers, func(r config.Router) bool { return r.Name == dest.Router })
+	chosen := slices.IndexFunc(f.Sites, func(s value.Site) bool { return s.Name == rule })
+	if own < 0 || chosen < 0 {
+		return ""
+	}
+	router := &f.Routers[own]
+	otherRouters := slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Name != router.Name && mayShareHosts(router, &r) })
+	otherDomains := otherRouters || !takesOnlyDomain(router, dest.Domain)
+	for _, s := range f.Sites[:chosen+1] {
+		if (s.Per == "address") != (f.Sites[chosen].Per == "address") {
+			continue
+		}
+		condition := stringLiteral.ReplaceAllString(s.If, `""`)
+		if (otherRouters && routerVariable.MatchString(condition)) || (otherDomains && domainVariable.MatchString(condition)) {
+			return "may not apply: other mail can share this destination, and the first message routed to it selects the rule"
+		}
+	}
+	return ""
+}
+
+// mayShareHosts reports whether two routers can send to the same hosts through the same transport.
+func mayShareHosts(a, b *config.Router) bool {
+	if cmp.Or(a.Transport, "smtp") != cmp.Or(b.Transport, "smtp") || b.Redirect != nil || b.Accept != "" || b.MX != nil || b.Copy != "" {
+		return false
+	}
+	ours, theirs := slices.Concat(a.Hosts...), slices.Concat(b.Hosts...)
+	isConstant := func(hosts []string) bool { return len(hosts) > 0 && !strings.Contains(strings.Join(hosts, " "), "${") }
+	return !isConstant(ours) || !isConstant(theirs) || slices.ContainsFunc(ours, func(host string) bool { return slices.Contains(theirs, host) })
+}
+
+// takesOnlyDomain reports whether the router's whole condition is that the recipient has the domain.
+func takesOnlyDomain(r *config.Router, domain string) bool {
+	return strings.NewReplacer(" ", "", "'", `"`).Replace(r.If) == `rcpt.domain=="`+domain+`"`
+}

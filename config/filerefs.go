@@ -1,0 +1,229 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"quorumta/config/schema"
+	"quorumta/config/strict"
+	"quorumta/internal/lazyregexp"
+	"quorumta/policy"
+)
+
+// FileRef is a file, directory, socket or program that a configuration refers to.
+type FileRef struct {
+	// Key is the path of the value, such as "dkim[0].key", or "include" for an included configuration file.
+	Key string
+	// Written is the path as the configuration has it, with environment variables expanded. Path is absolute.
+	// Both name the constant directory of a computed path.
+	Written, Path string
+	Kind          schema.PathKind
+	// Pattern is a glob for the files below Path that a computed path can name. It is "" for other paths.
+	Pattern string
+	// Table names the lookup table that supplies the only computed part of the path, if there is one.
+	Table string
+	// Secret marks keys, passwords and the tables from which passwords are looked up.
+	Secret bool
+	// Own marks the node's identity, which must never be copied to another node.
+	Own bool
+	// Local is true if the key is node-specific.
+	Local bool
+	// Optional is true if the configuration allows the file to be missing, or if its name is computed.
+	Optional bool
+	// Pushed is true if the file is part of a stored version, which every full node fetches by itself.
+	Pushed bool
+	// Via is the file that names this one, or "" if the configuration does.
+	Via string
+	// perNode marks a client certificate or its key that is also the node's own server certificate.
+	perNode bool
+}
+
+// Needs returns everything that the configuration refers to by path, except the main file and mailboxes. It
+// reads no file, so it omits those that only tables name.
+func (f *File) Needs() []FileRef {
+	var all []FileRef
+	for i, path := range f.Files() {
+		if i > 0 {
+			all = append(all, FileRef{Key: "include", Written: f.files[i], Path: path, Kind: schema.File})
+		}
+	}
+	return append(all, f.needs...)
+}
+
+// Files returns the regular files that exist for n: the file itself, or those in the directory that match the
+// pattern. Symbolic links to files and to the languages of dsn.templates are followed.
+func (n FileRef) Files() ([]string, error) {
+	var names []string
+	var err error
+	switch dir := os.DirFS(n.Path); {
+	case n.Kind == schema.File:
+		names = []string{"."}
+	case n.Kind != schema.Directory: // other kinds have no files
+	case n.Pattern != "":
+		if _, err = os.ReadDir(n.Path); err == nil { // Glob ignores errors
+			names, err = fs.Glob(dir, n.Pattern)
+		}
+	default:
+		err = fs.WalkDir(dir, ".", func(name string, entry fs.DirEntry, err error) error {
+			names = append(names, name)
+			if err == nil && n.Key == "dsn.templates" && entry.Type() == fs.ModeSymlink {
+				names = append(names, linkedTemplates(dir, name)...)
+			}
+			return err
+		})
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, &fs.PathError{Op: "list", Path: n.Path, Err: err}
+	}
+	var files []string
+	for _, name := range names {
+		path := filepath.Join(n.Path, name)
+		switch info, err := os.Stat(path); {
+		case err == nil && info.Mode().IsRegular():
+			files = append(files, path)
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// linkedTemplates returns the DSN templates behind a link to a language's directory. It returns no other files,
+// because a link can lead to the node's keys or form a cycle.
+func linkedTemplates(dir fs.FS, link string) []string {
+	if strings.Contains(link, "/") {
+		return nil
+	}
+	names, _ := fs.Glob(dir, globEscaper.Replace(link)+"/*.txt") // the pattern is valid
+	return names
+}
+
+// BaseDir returns the directory at which the relative paths start that the expression at a key path returns.
+func (f *File) BaseDir(key string) string { return cmp.Or(f.bases[key], filepath.Dir(f.path)) }
+
+// baseOf returns the directory at which the relative paths among the needs of one value start, or "" if there are none.
+func (f *File) baseOf(needs []FileRef, o Options) (base string) {
+	for _, n := range needs {
+		if filepath.IsAbs(n.Written) {
+			continue
+		}
+		if o.Base != nil {
+			if dir := o.Base(n); dir != "" {
+				return dir
+			}
+		}
+		if dir := f.storedBase(n); dir != "" {
+			return dir
+		}
+		base = filepath.Dir(f.path)
+	}
+	return base
+}
+
+// resolvePaths makes the file's paths absolute and records them as needs.
+func (f *File) resolvePaths(o Options) {
+	f.bases = map[string]string{}
+	f.stored = f.selectStoredFiles(o)
+	secretTables := f.secretTables()
+	perNode := f.reusedServerCertificates()
+	schema.Rewrite(Schema(), f, func(v schema.Value) string {
+		if !v.IsPath() {
+			return v.Text
+		}
+		var needs []FileRef
+		for _, shape := range f.pathShapes(v) {
+			n := newFileRef(v, shape)
+			n.Secret = n.Secret || slices.Contains(secretTables, v.Path[:max(strings.LastIndexByte(v.Path, '.'), 0)])
+			n.Local = n.Local && !f.sharesKey(v.Path)
+			n.perNode = slices.Contains(perNode, v.Path)
+			needs = append(needs, n)
+		}
+		base := f.baseOf(needs, o)
+		root := o.copyRoot(base, needs)
+		base = filepath.Join(root, base)
+		for _, n := range needs {
+			n.Path = filepath.Clean(n.Written)
+			if v.Key.Form != strict.Expression {
+				n.Path = filepath.Join(root, n.Path)
+			}
+			if !filepath.IsAbs(n.Written) {
+				n.Path = filepath.Join(base, n.Written)
+				n.Pushed = f.isInSet(n, f.PushedFiles) && (f.stored.all || f.Cluster.ManagedBy != "files")
+			}
+			f.needs = append(f.needs, n)
+		}
+		switch {
+		case v.Key.Form == strict.Expression:
+			f.bases[v.Path] = base
+		case base != "":
+			return filepath.Join(base, v.Text)
+		}
+		return v.Text
+	})
+}
+
+// pathShapes returns the shapes of the paths that a value can stand for.
+func (f *File) pathShapes(v schema.Value) []policy.Shape {
+	if v.Key.Form == strict.Expression {
+		all := policy.Shapes(v.Text, f.environment.Referenced())
+		return slices.DeleteFunc(all, func(s policy.Shape) bool { return slices.Equal(s.Constants, []string{""}) })
+	}
+	if v.Key.Use.PerDomain {
+		return []policy.Shape{{Constants: strings.Split(v.Text, "${domain}")}}
+	}
+	return []policy.Shape{{Constants: []string{v.Text}}}
+}
+
+// globEscaper escapes the characters that have a meaning in a glob.
+var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
+
+// newFileRef returns the need for one of the paths that v stands for, without its Path.
+func newFileRef(v schema.Value, shape policy.Shape) FileRef {
+	use := v.Key.Use
+	n := FileRef{Key: v.Path, Written: shape.Constants[0], Kind: use.Kind, Secret: use.Secret, Own: use.Own, Local: v.Key.Local, Optional: v.IsOptional()}
+	if len(shape.Constants) == 1 {
+		return n
+	}
+	dir, prefix := filepath.Split(shape.Constants[0])
+	n.Written, n.Kind, n.Optional, n.Table, n.Pattern = filepath.Clean(dir), schema.Directory, true, shape.Table, globEscaper.Replace(prefix)
+	for _, text := range shape.Constants[1:] {
+		n.Pattern += "*" + globEscaper.Replace(text)
+	}
+	return n
+}
+
+// embeddedPaths lists the patterns that capture a path inside a longer value.
+var embeddedPaths = []struct {
+	pattern *lazyregexp.Regexp
+	kind    schema.PathKind
+}{
+	{lazyregexp.New(`policy_service\(\s*["'](?:unix:)?(/[^"']+)`), schema.Socket},
+	{lazyregexp.New(`@unix\((/[^)]+)\)`), schema.Socket},
+	{lazyregexp.New(`":include:(/[^",\s]+)"`), schema.File},
+}
+
+// IndirectNeeds returns what Needs omits because no key is declared as its path: the sockets and files that
+// expressions and connection strings name, and the constant directories of mailboxes, as outputs.
+func (f *File) IndirectNeeds() (all []FileRef) {
+	schema.Visit(Schema(), f, func(v schema.Value) {
+		for _, e := range embeddedPaths {
+			for _, m := range e.pattern.FindAllStringSubmatch(v.Text, -1) {
+				all = append(all, FileRef{Key: v.Path, Written: m[1], Path: filepath.Clean(m[1]), Kind: e.kind, Optional: true})
+			}
+		}
+		if !strings.HasSuffix(v.Path, ".mbox.path") && !strings.HasSuffix(v.Path, ".maildir.path") {
+			return
+		}
+		for _, shape := range policy.Shapes(v.Text, f.environment.Referenced()) {
+			if dir := filepath.Dir(shape.Constants[0]); filepath.IsAbs(dir) && dir != "/" {
+				all = append(all, FileRef{Key: v.Path, Written: dir, Path: dir, Kind: schema.Output, Optional: true})
+			}
+		}
+	})
+	return all
+}

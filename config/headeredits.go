@@ -1,0 +1,37 @@
+package config
+
+import (
+	"strconv"
+	"strings"
+
+	"quorumta/mail/header"
+	"quorumta/policy/rewrite"
+)
+
+// checkHeaderEdits validates header_edits.
+func (c *checker) checkHeaderEdits() {
+	names := map[string]bool{}
+	for i := range c.file.HeaderEdits {
+		e, path := &c.file.HeaderEdits[i], "header_edits["+strconv.Itoa(i)+"]"
+		c.checkUniqueName(path, e.Name, names)
+		c.checkCondition(path+".if", e.If, e.Groups()...)
+		c.checkTransportNames(path, e.Transports)
+		for j, text := range e.Match {
+			p, err := rewrite.ParsePattern(text)
+			if err != nil {
+				c.errorAt(path+".match["+strconv.Itoa(j)+"]", err.Error(), "")
+			} else if n := rewrite.HighestGroup(e.Text); j == 0 && n > p.Groups() {
+				c.errorAt(path+".text", "the first pattern has no group "+strconv.Itoa(n), "add the group, or write $$ for a dollar sign")
+			}
+		}
+		name, _, found := strings.Cut(e.Text, ":")
+		switch do := rewrite.Action(e.Do); {
+		case do != rewrite.Replace && do != rewrite.Prepend:
+			if e.Text != "" {
+				c.errorAt(path+".text", `"text" has no effect unless "do" is replace or prepend`, "")
+			}
+		case rewrite.HighestGroup(name) == 0 && (!found || !header.IsName(strings.TrimRight(name, " \t"))):
+			c.errorAt(path, `"text" must be a header`, `set it to a name and a value, such as "X-Team: billing"`)
+		}
+	}
+}

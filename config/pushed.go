@@ -1,0 +1,129 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"quorumta/config/schema"
+	"quorumta/config/strict"
+	"quorumta/internal/lazyregexp"
+)
+
+// A configuration that was pushed as a directory names its files by one ID, in the key PushedFilesKey. Replacing
+// the configuration file therefore switches the settings and all of these files at once.
+
+// PushedFilesKey is the key of File.PushedFiles.
+const PushedFilesKey = "pushed_files"
+
+// PushedFilesDir returns the directory that holds the pushed files of the configuration file at path, with a
+// subdirectory for each ID.
+func PushedFilesDir(path string) string { return filepath.Join(filepath.Dir(path), "pushed-files") }
+
+// pushedFilesIDPattern matches a valid File.PushedFiles.
+var pushedFilesIDPattern = lazyregexp.New(`^[0-9a-f]{32}$`)
+
+// overridableKeys are the node-specific keys whose files a push can replace.
+var overridableKeys = []string{"api.keys", "web.passwords"}
+
+// Pushable reports whether pushing a directory includes the file or directory.
+func (n FileRef) Pushable() bool {
+	return (n.Kind == schema.File || n.Kind == schema.Directory) && n.Key != "include" && !filepath.IsAbs(n.Written) && !n.perNode &&
+		(!n.Local || slices.Contains(overridableKeys, n.Key))
+}
+
+// reusedServerCertificates returns the key paths of the transports' certificates and keys that are also those of a
+// node-specific server certificate. Each node has its own.
+func (f *File) reusedServerCertificates() (paths []string) {
+	own := []string{filepath.Clean(f.TLS.Key)}
+	for _, c := range f.Certificates {
+		if !f.Shares("certificates") {
+			own = append(own, filepath.Clean(c.Key))
+		}
+	}
+	for i, t := range f.Transports {
+		if t.SMTP != nil && t.SMTP.TLS.Key != "" && slices.Contains(own, filepath.Clean(t.SMTP.TLS.Key)) {
+			paths = append(paths, fmt.Sprintf("transports[%d].smtp.tls.cert", i), fmt.Sprintf("transports[%d].smtp.tls.key", i))
+		}
+	}
+	return paths
+}
+
+// checkPushedFiles validates the ID of the pushed files, and that no path leads out of them.
+func (c *checker) checkPushedFiles() {
+	f := c.file
+	if f.PushedFiles != "" && !pushedFilesIDPattern.MatchString(f.PushedFiles) {
+		c.errorAt(PushedFilesKey, "this is not the ID of pushed files", "remove the key; quorumta apply sets it")
+	}
+	for _, n := range f.needs {
+		if n.Pushed && f.stored.all && !filepath.IsLocal(n.Written) {
+			c.errorAt(n.Key, n.Written+" is outside the pushed directory", "use an absolute path for a file that is installed on each node")
+		} else if f.awaitsPush(n) {
+			c.errorAt(n.Key, n.Written+" has not been pushed, and this node reads only pushed files", "run quorumta apply")
+		}
+	}
+}
+
+// awaitsPush reports whether a required file is next to the configuration, but not among the stored pushed files.
+func (f *File) awaitsPush(n FileRef) bool {
+	if !n.Pushed || !f.stored.all || n.Optional || n.Kind != schema.File {
+		return false
+	}
+	_, set := os.Stat(filepath.Join(PushedFilesDir(f.path), f.PushedFiles))
+	_, pushed := os.Stat(n.Path)
+	_, local := os.Stat(filepath.Join(filepath.Dir(f.path), n.Written))
+	return set == nil && local == nil && os.IsNotExist(pushed)
+}
+
+// witnessKeys are the cluster-wide keys that matter to a witness.
+var witnessKeys = []string{PushedFilesKey, "user", "postmaster", "acme", "limits", "keep", "log", "submit_wait", "drain_grace", "in_doubt"}
+
+// IgnoresMailSettings reports whether f is that of a witness with pushed files, and so has no routers, policy or tables.
+func (f *File) IgnoresMailSettings() bool { return f.Cluster.Witness && f.PushedFiles != "" }
+
+// effectiveKeys returns root without the settings that a witness ignores: the shared sections and, with pushed files,
+// all settings for handling mail. These need files that a witness never receives.
+func effectiveKeys(keys *schema.Schema, root *yaml.Node) *yaml.Node {
+	if MappingValue(root, PushedFilesKey) == nil && MappingValue(root, sharedSectionsKey) == nil {
+		return root
+	}
+	isLocal := nodeSpecificKeyTest(keys, root)
+	minimal := filterMapping(root, func(name string) bool {
+		standard := keys.Standard("", name)
+		return keys.Find(standard) == nil || isLocal(name) || slices.Contains(witnessKeys, standard)
+	})
+	var f File
+	newDecoder(keys, "").Decode(minimal, reflect.ValueOf(&f).Elem(), "") // the caller's decoder reports the errors
+	switch {
+	case f.IgnoresMailSettings():
+		return minimal
+	case f.Cluster.Witness:
+		return filterMapping(root, func(name string) bool { return isLocal(name) || !keys.IsLocal(name) })
+	}
+	return root
+}
+
+// DecodeLeniently decodes as much of a configuration as it can, for listing its needs and secrets before its files are in
+// place or on a machine that is no node. An unset environment variable counts as an absolute path.
+func DecodeLeniently(text []byte, path, node string) (*File, error) {
+	absolute, err := filepath.Abs(path)
+	if err != nil {
+		return nil, err
+	}
+	keys := Schema()
+	d := newDecoder(keys, path)
+	d.Environment.StandIn = func(string) (string, bool) { return "/unset", true }
+	f := decode(keys, strict.ReadTree(d, text), d)
+	if f == nil {
+		return nil, d.Errors.Sorted()
+	}
+	if f.path = absolute; node != "" {
+		f.Node = node
+	}
+	f.resolvePaths(Options{})
+	return f, nil
+}

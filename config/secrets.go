@@ -1,0 +1,107 @@
+package config
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/config/schema"
+	"quorumta/internal/lazyregexp"
+)
+
+// InlineSecret is a secret that is written in the configuration itself.
+type InlineSecret struct {
+	// Key is the path of the value, and What describes it, as in "a password".
+	Key, What string
+	// FileKey is the key that takes the secret from a file instead, or "".
+	FileKey string
+	// Indirect is true if an expression or an inline table supplies the secret.
+	Indirect bool
+}
+
+var (
+	// embeddedPasswordPattern matches a password in a DSN or URL: scheme://user:password@host, user:password@tcp(host),
+	// password=… or ?token=….
+	embeddedPasswordPattern = lazyregexp.New(`^([a-z][a-z0-9+.-]*://)?[^/@:\s]*:[^/@\s]+@|(?i)\b(password|passwd|pwd|token|api_?key|secret)=[^\s&]`)
+	// secretNamePattern matches names of headers and variables that carry a secret.
+	secretNamePattern = lazyregexp.New(`(?i)authorization|cookie|password|passwd|secret|token|api[-_]?key`)
+	// variableReference matches ${env.NAME}, with the quotes that a connection string may put around it.
+	variableReference = lazyregexp.New(`'?\$\{env\.[^}]*\}'?`)
+	// variableDefault matches ${env.NAME:-default}, whose default is literal text.
+	variableDefault = lazyregexp.New(`\$\{env\.\w+:-[^}]`)
+	// tableReference matches a lookup table in an expression, and captures its name.
+	tableReference = lazyregexp.New("\\blookups\\.(`[^`]*`|\\w+)")
+)
+
+// HasPassword reports whether a DSN or URL contains a literal password.
+func HasPassword(text string) bool {
+	return embeddedPasswordPattern.MatchString(variableReference.ReplaceAllString(text, ""))
+}
+
+// NamesSecret reports whether text contains a word that suggests a secret.
+func NamesSecret(text string) bool { return secretNamePattern.MatchString(text) }
+
+// InlineSecrets returns the secrets that are written in the configuration, as opposed to coming from files or
+// environment variables.
+func (f *File) InlineSecrets() (all []InlineSecret) {
+	secretTables := f.secretTables()
+	schema.Visit(Schema(), f, func(v schema.Value) {
+		s := InlineSecret{Key: v.Path, What: "a password"}
+		text := f.environment.Written(v.Path, v.Text)
+		literal := text != "" && !strings.Contains(text, "${env.")
+		var found bool
+		switch v.Key.Secret {
+		case schema.Password:
+			found = literal && !strings.Contains(text, "${")
+		case schema.Whole:
+			found = literal || variableDefault.MatchString(text)
+			s.What = "a secret"
+		case schema.InDSN:
+			found = HasPassword(text)
+		case schema.InURL:
+			found, s.What = HasPassword(text), "a secret"
+		case schema.ByName:
+			found, s.What = literal && yieldsSecret(v) && !tableReference.MatchString(text), "a secret"
+		case schema.Hash:
+			found, s.What, s.Indirect = literal && !strings.Contains(text, "env.") && !tableReference.MatchString(text), "a password hash", true
+		default:
+			table, inline := strings.CutSuffix(v.Path, ".pairs")
+			found, s.What, s.Indirect = inline && literal && slices.Contains(secretTables, table), "a table of passwords", true
+		}
+		if !found {
+			return
+		}
+		if k := v.Key.Sibling(v.Key.Name + "_file"); k != nil {
+			s.FileKey = k.Name
+		}
+		all = append(all, s)
+	})
+	return all
+}
+
+// yieldsSecret reports whether the whole result of a value is a secret.
+func yieldsSecret(v schema.Value) bool {
+	if v.Key.Secret == schema.ByName {
+		_, name, _ := strings.Cut(v.Path, "."+v.Key.Name+".")
+		return NamesSecret(name)
+	}
+	return v.Key.Secret == schema.Password || v.Key.Secret == schema.Hash
+}
+
+// secretTables returns the paths, such as "lookups[2]", of the tables from which secrets are looked up.
+func (f *File) secretTables() (paths []string) {
+	names := map[string]bool{}
+	schema.Visit(Schema(), f, func(v schema.Value) {
+		if yieldsSecret(v) {
+			for _, m := range tableReference.FindAllStringSubmatch(v.Text, -1) {
+				names[strings.Trim(m[1], "`")] = true
+			}
+		}
+	})
+	for i := range f.Lookups {
+		if names[f.Lookups[i].Name] {
+			paths = append(paths, "lookups["+strconv.Itoa(i)+"]")
+		}
+	}
+	return paths
+}

@@ -1,0 +1,331 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/config/value"
+	"quorumta/internal/textfile"
+)
+
+// MainFile is the name of the configuration file in a directory that is pushed.
+const MainFile = "quorumta.yaml"
+
+// Directory is an administrator's directory, with the files that its configuration refers to.
+type Directory struct {
+	// Notes name the files that are left out, one sentence each.
+	Notes []string
+
+	path string
+	// root confines reading to the directory, even through symbolic links.
+	root     *os.Root
+	config   *config.File
+	identity identityKeys
+	secrecy  secretTables
+	files    map[string]File
+	dirs     []string
+	layout   string
+	// edited holds the files that exist only in memory, and pushed the paths below root of those that come from the
+	// node's pushed set.
+	edited map[string][]byte
+	pushed map[string]string
+	// stale is set if the directory is not a working copy, so that it may be older than the pushed set.
+	stale bool
+}
+
+// openDirectory finds the files to push from dir. It fails if the configuration has inline secrets, or refers by
+// a relative path to a file that is missing, outside dir or a node's own key. The caller must close the result.
+func openDirectory(dir string) (*Directory, error) {
+	return OpenDirectoryOf(filepath.Join(dir, MainFile))
+}
+
+// OpenDirectoryOf is like openDirectory for the directory of the configuration file main, which may have any name.
+func OpenDirectoryOf(main string) (*Directory, error) {
+	text, err := textfile.Read(main)
+	if err != nil {
+		return nil, fmt.Errorf("the directory must contain the configuration as %s: %w", MainFile, err)
+	}
+	d := &Directory{files: map[string]File{}, pushed: map[string]string{}, stale: config.ReadDirectoryState(main) == nil}
+	if d.config, err = config.DecodeLeniently(text, main, ""); err != nil {
+		return nil, err
+	}
+	d.path = filepath.Dir(d.config.Path())
+	if err := d.collect(func(config.FileRef) bool { return true }); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// collect opens the directory and adds the files of the wanted needs.
+func (d *Directory) collect(wanted func(config.FileRef) bool) (err error) {
+	if err := RejectInlineSecrets(d.config); err != nil {
+		return err
+	}
+	d.identity, d.secrecy = readIdentityKeys(d.config), findSecretTables(d.config)
+	if d.root, err = os.OpenRoot(d.path); err != nil {
+		return err
+	}
+	var errs []error
+	for _, n := range d.config.Needs() {
+		if !wanted(n) {
+			continue
+		}
+		if err := d.addNeed(n); err != nil {
+			errs = append(errs, d.config.ErrorAt(n.Key, err.Error()))
+		}
+	}
+	if err := errors.Join(append(errs, checkLimits(slices.Collect(maps.Values(d.files))))...); err != nil {
+		return errors.Join(err, d.Close())
+	}
+	return nil
+}
+
+// locate returns the path below the root from which a file is read.
+func (d *Directory) locate(name string) string { return cmp.Or(d.pushed[name], name) }
+
+// open opens one of the files.
+func (d *Directory) open(name string) (io.ReadCloser, error) {
+	if content, ok := d.edited[name]; ok {
+		return io.NopCloser(bytes.NewReader(content)), nil
+	}
+	return d.root.Open(d.locate(name))
+}
+
+// Config returns the directory's configuration.
+func (d *Directory) Config() *config.File { return d.config }
+
+// ReadFile returns the content that a push would give a file. ok is false if the push lacks the file.
+func (d *Directory) ReadFile(name string) (content []byte, ok bool, err error) {
+	if _, ok := d.files[name]; !ok {
+		return nil, false, nil
+	}
+	in, err := d.open(name)
+	if err != nil {
+		return nil, true, unreadableFileError(name, err)
+	}
+	content, err = io.ReadAll(in)
+	return content, true, errors.Join(err, in.Close())
+}
+
+// Secrets returns the sorted paths of the files with keys, passwords or other secrets.
+func (d *Directory) Secrets() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(d.files)), func(name string) bool { return !d.files[name].Secret })
+}
+
+// CopyTo writes the files to the directory dir, for their owner only.
+func (d *Directory) CopyTo(dir string) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	for _, name := range d.dirs {
+		if err := root.MkdirAll(name, 0o700); err != nil {
+			return err
+		}
+	}
+	for name, f := range d.files {
+		if f.Included {
+			continue
+		}
+		content, _, err := d.ReadFile(name)
+		if err == nil {
+			err = errors.Join(root.MkdirAll(path.Dir(name), 0o700), root.WriteFile(name, content, 0o600))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Close releases the directory.
+func (d *Directory) Close() error { return d.root.Close() }
+
+// localAdvice says how to keep a file out of a push.
+const localAdvice = "use an absolute path for a file that is installed on each node"
+
+// addNeed adds the files that one setting refers to.
+func (d *Directory) addNeed(n config.FileRef) error {
+	if !n.Pushable() {
+		if !n.Local && n.Key != "include" && (n.Kind == schema.File || n.Kind == schema.Directory) && strings.HasPrefix(n.Path, d.path+"/") {
+			reason := n.Key + " names it by an absolute path"
+			if !filepath.IsAbs(n.Written) {
+				reason = "it belongs to this node's own certificate, which you must renew on each node"
+			}
+			d.note("%s is not pushed, because %s.", n.Path, reason)
+		}
+		return nil
+	}
+	name := filepath.Clean(n.Written)
+	if _, ok := d.edited[name]; ok {
+		return d.addFile(n, name)
+	}
+	d.preferPushed(n, name)
+	_, err := d.root.Stat(d.locate(name))
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case n.Local && (missing || !filepath.IsLocal(name)):
+		d.note("%s (%s) is not in the directory, so each node uses its own.", name, n.Key)
+		return nil
+	case !filepath.IsLocal(name):
+		return fmt.Errorf("%s is outside the directory; move it there, or %s", n.Written, localAdvice)
+	case missing && n.Optional:
+		d.note("%s (%s) is not in the directory, so no node will have it.", name, n.Key)
+		return nil
+	case missing && d.isLoginTable(n):
+		return fmt.Errorf("%s is not in the directory; add it, or %s. For a new login backend, quorumta user add creates the password file", name, localAdvice)
+	case missing:
+		return fmt.Errorf("%s is not in the directory; add it, or %s", name, localAdvice)
+	case err != nil:
+		return unreadableFileError(name, err)
+	case n.Kind == schema.File:
+		return d.addFile(n, name)
+	}
+	if name != "." {
+		d.dirs = append(d.dirs, name)
+	}
+	names, err := d.matchingFiles(n, name)
+	for _, name := range names {
+		err = errors.Join(err, d.addFile(n, name))
+	}
+	if len(names) == 0 && err == nil && n.Pattern != "" {
+		d.note("No file matches %s (%s).", path.Join(name, n.Pattern), n.Key)
+	}
+	return err
+}
+
+// isLoginTable reports whether n is the file of a table from which a login backend reads passwords.
+func (d *Directory) isLoginTable(n config.FileRef) bool {
+	for i, l := range d.config.Lookups {
+		if n.Key == fmt.Sprintf("lookups[%d].file", i) {
+			return slices.ContainsFunc(d.config.Logins, func(login value.Login) bool { return strings.Contains(login.Password, "lookups."+l.Name+".") })
+		}
+	}
+	return false
+}
+
+// note adds a sentence to Notes.
+func (d *Directory) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(d.Notes, text) {
+		d.Notes = append(d.Notes, text)
+	}
+}
+
+// unreadableFileError explains why a file of the directory cannot be opened.
+func unreadableFileError(name string, err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("cannot read %s: %w", name, fs.ErrPermission)
+	}
+	return fmt.Errorf("cannot push %s (%w); a symbolic link must be relative and stay inside the directory, so copy the file there, or %s", name, err, localAdvice)
+}
+
+// matchingFiles returns the files in the directory dir that n can name.
+func (d *Directory) matchingFiles(n config.FileRef, dir string) (names []string, err error) {
+	pattern := n.Pattern
+	if n.Path = filepath.Join(d.path, dir); n.Secret && (pattern == "*" || n.Table != "") {
+		n.Pattern = "" // the computed part may contain slashes
+	}
+	found, err := n.Files()
+	flat := strings.NewReplacer("/", "\x00")
+	for _, file := range found {
+		name := strings.TrimPrefix(file, strings.TrimSuffix(d.path, "/")+"/")
+		parts := strings.Split(name, "/")
+		matches, _ := path.Match(flat.Replace(pattern), flat.Replace(strings.TrimPrefix(file, n.Path+"/")))
+		if (pattern != "" && !matches) || IsReservedPath(d.config.Path(), name) || slices.Contains(parts, ".git") {
+			continue
+		}
+		if n.Secret && pattern == "*" && dir == "." && !d.isKey(name) { // the setting does not narrow the choice
+			continue
+		}
+		names = append(names, name)
+	}
+	return names, err
+}
+
+// maxKeyBytes is how much of a file is examined for private keys.
+const maxKeyBytes = 64 << 10
+
+// head returns the beginning of a regular file, and its size.
+func (d *Directory) head(name string) (text []byte, size int64, err error) {
+	if content, ok := d.edited[name]; ok {
+		return content, int64(len(content)), nil
+	}
+	info, err := d.root.Stat(d.locate(name)) // opening a FIFO would block
+	if err != nil {
+		return nil, 0, unreadableFileError(name, err)
+	}
+	if !info.Mode().IsRegular() {
+		return nil, 0, fmt.Errorf("%s is not a regular file", name)
+	}
+	f, err := d.open(name)
+	if err != nil {
+		return nil, 0, unreadableFileError(name, err)
+	}
+	text, err = io.ReadAll(io.LimitReader(f, maxKeyBytes))
+	return text, info.Size(), errors.Join(err, f.Close())
+}
+
+// isKey reports whether a file looks like a private key.
+func (d *Directory) isKey(name string) bool {
+	text, _, _ := d.head(name)
+	return path.Ext(name) == ".key" || bytes.Contains(text, []byte(privateKeyMarker))
+}
+
+// addFile adds one of the files that n refers to.
+func (d *Directory) addFile(n config.FileRef, name string) error {
+	text, size, err := d.head(name)
+	if err != nil {
+		return err
+	}
+	if own := d.identity.includes(filepath.Join(d.path, name), text); own && n.Kind == schema.File {
+		return fmt.Errorf("%s is the key of a node or of the cluster's CA, which is never pushed; %s", name, localAdvice)
+	} else if own {
+		d.note("%s is left out, because it is the key of a node or of the cluster's CA.", name)
+		return nil
+	}
+	f := d.files[name]
+	d.files[name] = File{Path: name, Size: size, Secret: f.Secret || d.secrecy.covers(n, name, text), Overrides: f.Overrides || n.Local}
+	return nil
+}
+
+// Manifest reads the files and returns their manifest, with checksums under the given key.
+func (d *Directory) Manifest(key []byte) (*Manifest, error) {
+	m := &Manifest{Key: key, Layout: d.layout, Dirs: slices.Compact(slices.Sorted(slices.Values(d.dirs)))}
+	for _, name := range slices.Sorted(maps.Keys(d.files)) {
+		in, err := d.open(name)
+		if err != nil {
+			return nil, unreadableFileError(name, err)
+		}
+		f := d.files[name]
+		f.Sum, err = m.Sum(in)
+		if err := errors.Join(err, in.Close()); err != nil {
+			return nil, fmt.Errorf("cannot read %s: %w", name, err)
+		}
+		m.Files = append(m.Files, f)
+	}
+	return m, m.validate()
+}
+
+// Send passes a file to send, in the parts that FileSets.Write expects.
+func (d *Directory) Send(f File, send func(offset int64, part []byte) error) error {
+	in, err := d.open(f.Path)
+	if err != nil {
+		return unreadableFileError(f.Path, err)
+	}
+	if err := errors.Join(forEachPart(in, f.Size, send), in.Close()); err != nil {
+		return fmt.Errorf("cannot send %s: %w", f.Path, err)
+	}
+	return nil
+}

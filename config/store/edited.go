@@ -1,0 +1,102 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/internal/lazyregexp"
+)
+
+// SourceDir returns the directory that has the files of the version f, without local edits.
+func SourceDir(f *config.File) string {
+	if fileSetIDOf(f) == "" {
+		return filepath.Dir(f.Path())
+	}
+	return filepath.Join(config.PushedFilesDir(f.Path()), f.PushedFiles)
+}
+
+// fileSetIDOf returns the ID of the set that f names, or "" if another tool has taken over the node's files.
+func fileSetIDOf(f *config.File) string {
+	if f.Cluster.ManagedBy == "files" {
+		return f.StoredFiles()
+	}
+	return f.PushedFiles
+}
+
+// OpenEditedDirectory is like openDirectory for a changed version of the configuration of a node. text replaces the file at
+// path, and secrets holds new or changed files by their relative paths. All others are those of its version.
+func OpenEditedDirectory(path string, text []byte, secrets map[string][]byte) (*Directory, error) {
+	f, err := config.DecodeLeniently(text, path, "")
+	if err != nil {
+		return nil, err
+	}
+	store := NewFileSets(config.PushedFilesDir(f.Path()))
+	if err := store.Verify(fileSetIDOf(f)); err != nil {
+		return nil, err
+	}
+	current, err := store.Manifest(fileSetIDOf(f))
+	if err != nil {
+		return nil, err
+	}
+	d := &Directory{path: SourceDir(f), config: f, files: map[string]File{}, edited: secrets, layout: current.Layout}
+	for _, file := range current.Files {
+		if file.Overrides || file.Included {
+			d.files[file.Path] = file
+		}
+	}
+	if err := d.collect(func(n config.FileRef) bool { return !n.Local }); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// preferPushed makes a node's own directory supply the pushed version of a file, if the directory lacks the file or
+// has an older one. Pushing that would undo every change that was made by a command or on another node. This is
+// needed only before format version 12, from which on nodes keep their directories current.
+func (d *Directory) preferPushed(n config.FileRef, name string) {
+	if !d.stale || !n.Pushed || n.Kind != schema.File {
+		return
+	}
+	stored := filepath.Join(config.PushedFilesDir(MainFile), d.config.PushedFiles, name)
+	pushed, err := d.root.Stat(stored)
+	if err != nil {
+		return
+	}
+	switch local, err := d.root.Stat(name); {
+	case errors.Is(err, fs.ErrNotExist) && !n.Optional: // there is no local file to compare with
+	case err == nil && local.Mode().IsRegular() && local.ModTime().Before(pushed.ModTime()):
+		if local.Size() != pushed.Size() || !d.sameContent(name, stored) {
+			d.note("%s is older than the pushed version, which stays. To edit that version, run quorumta cluster config export DIRECTORY.", name)
+		}
+	default:
+		return
+	}
+	d.pushed[name] = stored
+}
+
+// sameContent reports whether two files of the directory can be read and are equal.
+func (d *Directory) sameContent(a, b string) bool {
+	first, err := d.root.ReadFile(a)
+	second, also := d.root.ReadFile(b)
+	return err == nil && also == nil && bytes.Equal(first, second)
+}
+
+// WithFileSetID returns the text of a configuration with the ID of its pushed files set to id.
+func WithFileSetID(text, id string) string {
+	line := fmt.Sprint(config.PushedFilesKey, ": ", id)
+	if idLine.MatchString(text) { // a copy of a node's file
+		return idLine.ReplaceAllString(text, line)
+	}
+	return text + line + "\n"
+}
+
+// HasFileSetID reports whether the text of a configuration, which may be invalid, names its pushed files.
+func HasFileSetID(text []byte) bool { return idLine.Match(text) }
+
+// idLine matches the line that names the pushed files.
+var idLine = lazyregexp.New(`(?m)^["']?` + config.PushedFilesKey + `["']?:.*$`)

@@ -1,0 +1,177 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"quorumta/config"
+	"quorumta/internal/textfile"
+)
+
+// InstallOptions is a configuration to install, and how to install it.
+type InstallOptions struct {
+	// Shared is the cluster-wide part. The store must have the set that it names.
+	Shared config.Part
+	// Source says where it comes from, for a comment in the file.
+	Source string
+	// Discard also replaces the edits of files that the version does not change.
+	Discard bool
+	// SettingsOnly replaces only the configuration file, for a witness or before the cluster has been upgraded.
+	SettingsOnly bool
+
+	// The other fields describe a running node, and are optional. Reload makes it load its configuration file.
+	// After an error, it must keep its previous configuration.
+	Reload func() error
+	// Running is the digest of the configuration that it runs, and Applied that of the last version installed.
+	Running, Applied string
+	// Own replaces the node-specific part of a file that cannot be parsed, if Discard is set.
+	Own config.Part
+	// KeepEdits changes only the ID of the files in an edited configuration file, which may be invalid. It needs Own,
+	// and a Reload that does not read the file.
+	KeepEdits bool
+}
+
+// maxSources limits DirectoryState.Sources.
+const maxSources = 50
+
+// installation is one switch to a version.
+type installation struct {
+	*WorkingCopy
+	InstallOptions
+	now time.Time
+	// previous is the state before the switch, or nil, and incoming the state during it.
+	previous *config.DirectoryState
+	incoming config.DirectoryState
+	// set is the ID of the files to unpack, and manifest their list. If set is "", the directory's files stay.
+	set      string
+	manifest *Manifest
+	// before is the content of the configuration file, and current its shared part. after replaces it.
+	before, after []byte
+	current       config.Part
+	// old and next are decoded from before and after. old is nil if the file is invalid.
+	old, next *config.File
+	// refused is set if the node could not load the version.
+	refused bool
+}
+
+// Adopt unpacks the stored set that the configuration file names, on a node that is not running.
+func (c *WorkingCopy) Adopt() error {
+	v, err := c.Current()
+	if err != nil {
+		return err
+	}
+	v.Discard = true
+	return c.Install(v)
+}
+
+// Current returns the version in the configuration file. Installing it finishes an interrupted switch.
+func (c *WorkingCopy) Current() (InstallOptions, error) {
+	text, err := textfile.Read(c.path)
+	if err != nil {
+		return InstallOptions{}, err
+	}
+	_, shared, err := config.SplitFile(c.path, text)
+	return InstallOptions{Shared: shared, Source: cmp.Or(config.Provenance(text), "the cluster-wide settings")}, err
+}
+
+// Install switches the directory to a version. If the node cannot load that, the directory stays as it was. If only
+// unpacking fails, the node runs the version from the store, and another call resumes the switch.
+func (c *WorkingCopy) Install(v InstallOptions) error {
+	in := &installation{WorkingCopy: c, InstallOptions: v, now: time.Now(), previous: c.State()}
+	if err := in.planSettings(); err != nil {
+		return err
+	}
+	if err := in.planFiles(); err != nil {
+		return err
+	}
+	if err := in.commit(); err != nil {
+		if !in.refused || v.Discard || v.KeepEdits || in.set == "" || len(c.Report().Edited) == 0 {
+			return err
+		}
+		v.Discard = true // an unfinished edit on one node must not keep a valid version from it
+		return c.Install(v)
+	}
+	if v.SettingsOnly {
+		return nil
+	}
+	if err := in.finish(); err != nil {
+		return fmt.Errorf("the node runs the new configuration from its stored copy and ignores edits, because it cannot update %s: %w", c.dir, err)
+	}
+	return nil
+}
+
+// commit performs steps 1 and 2, and undoes them if the node cannot load the version.
+func (in *installation) commit() error {
+	recorded := len(in.incoming.Changed) > 0 && !reflect.DeepEqual(&in.incoming, in.previous)
+	if recorded {
+		if err := in.writeState(&in.incoming); err != nil {
+			return err
+		}
+	}
+	saved, err := in.saveSettings()
+	if err == nil {
+		err = in.replaceSettings(in.before, in.after)
+	}
+	if err == nil && (recorded || in.Running != in.Shared.Digest || in.current.Digest != in.Shared.Digest) {
+		if err = in.reload(); err != nil {
+			in.refused = true
+			if failure := in.replaceSettings(in.after, in.before); failure != nil {
+				return errors.Join(err, failure)
+			}
+			if saved != "" { // the edit is back in its place
+				err = errors.Join(err, in.withTree(func(t confinedDir) error { return t.Remove(saved) }))
+			}
+		}
+	}
+	if err != nil && recorded {
+		return errors.Join(err, in.writeState(in.previous))
+	}
+	return err
+}
+
+// finish performs steps 3 and 4.
+func (in *installation) finish() error {
+	if err := in.withTree(in.unpack); err != nil {
+		return err
+	}
+	merged, err := in.restoreIncludes()
+	if err != nil {
+		return err
+	}
+	done := config.DirectoryState{
+		Digest: in.Shared.Digest, Files: in.Shared.Files, Settings: in.Shared.Settings, Merged: merged,
+		OriginalDigest: in.incoming.OriginalDigest, OriginalFiles: in.incoming.OriginalFiles,
+	}
+	if in.Shared.Files != "" {
+		done.Text = string(in.Shared.Text)
+	} else {
+		done.OriginalDigest = ""
+		done.OriginalFiles = ""
+	}
+	if in.incoming.Settings == in.Shared.Settings {
+		done.Sources = in.incoming.Sources[max(0, len(in.incoming.Sources)-maxSources):]
+	}
+	done.Sources = append(slices.Clone(done.Sources), in.Source)
+	if err := in.writeState(&done); err != nil {
+		return err
+	}
+	if len(in.incoming.Changed) == 0 && (in.previous != nil || in.set == "") {
+		return nil // the node has read nothing from the store
+	}
+	if err := in.reload(); err != nil {
+		return errors.Join(err, in.writeState(&in.incoming))
+	}
+	return nil
+}
+
+// reload calls InstallOptions.Reload, if there is one.
+func (in *installation) reload() error {
+	if in.Reload == nil {
+		return nil
+	}
+	return in.Reload()
+}

@@ -1,0 +1,123 @@
+package store
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"quorumta/config"
+	"quorumta/internal/textfile"
+)
+
+// maxReported limits the saved edits in a Report.
+const maxReported = 20
+
+// EditReport says how a directory differs from its version. Paths are relative to the directory.
+type EditReport struct {
+	// Edited lists the files that were changed, added or removed, apart from the configuration file.
+	Edited []string
+	// Settings names the configuration file if its cluster-wide settings were changed, and is otherwise "".
+	Settings string
+	// Saved lists the first of the saved edits.
+	Saved []string
+	// Ignored explains which files have no effect, one sentence each.
+	Ignored []string
+}
+
+// Unapplied returns the names of all edited files.
+func (r EditReport) Unapplied() []string {
+	if r.Settings == "" {
+		return r.Edited
+	}
+	return append([]string{r.Settings}, r.Edited...)
+}
+
+// Report compares the directory with its version. A file that cannot be read counts as edited.
+func (c *WorkingCopy) Report() (r EditReport) {
+	if _, err := os.Stat(config.PushedFilesDir(c.path)); err != nil {
+		return r // the node has never had a version
+	}
+	state := c.State()
+	text, _ := textfile.Read(c.path)
+	f, _ := config.DecodeLeniently(text, c.path, "") // nil if the file is invalid
+	err := c.withTree(func(t confinedDir) error {
+		r.Saved = t.list(SavedEditsDir, maxReported)
+		switch {
+		case state == nil && f != nil:
+			r.Ignored = c.ignoredCopies(t, f)
+		case state == nil, f != nil && f.Cluster.ManagedBy == "files": // no pushed version governs the directory
+		case f != nil && state.Incoming[f.PushedFiles] != "": // the switch reports its own failure
+		default:
+			r.Edited = c.differences(t, f, state.Files)
+			if f == nil || f.Digest() != state.Digest {
+				r.Settings = filepath.Base(c.path)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		r.Ignored = append(r.Ignored, "cannot look for edits: "+err.Error())
+	}
+	if state != nil && f != nil {
+		for _, name := range notIncluded(f, state.Merged) {
+			r.Ignored = append(r.Ignored, fmt.Sprintf("%s is no longer included, because %s now has those settings; delete it", name, filepath.Base(c.path)))
+		}
+	}
+	return r
+}
+
+// differences returns the sorted paths of the files that differ from a set. f, which may be nil, reveals new ones.
+func (c *WorkingCopy) differences(t confinedDir, f *config.File, id string) (names []string) {
+	m, err := c.store.Manifest(id)
+	if id == "" || err != nil {
+		return nil // the node reports a missing set when it tries to fetch it
+	}
+	return c.differencesFrom(t, f, m)
+}
+
+// Matches reports whether the directory is known to have the settings with this digest, and no other keys and tables
+// than those of m. A file of m may be missing if the settings do not use it. A nil m stands for any files.
+func (c *WorkingCopy) Matches(digest string, m *Manifest) (matches bool) {
+	text, _ := textfile.Read(c.path)
+	f, _ := config.DecodeLeniently(text, c.path, "") // nil if the file is invalid
+	if f == nil || f.Digest() != digest {
+		return false
+	}
+	if m == nil {
+		return true
+	}
+	needs := f.Needs()
+	err := c.withTree(func(t confinedDir) error {
+		matches = !slices.ContainsFunc(c.differencesFrom(t, f, m), func(name string) bool {
+			return t.exists(name) || slices.ContainsFunc(needs, func(n config.FileRef) bool { return n.Covers(name) })
+		})
+		return nil
+	})
+	return matches && err == nil
+}
+
+// differencesFrom is like differences for the set that m lists.
+func (c *WorkingCopy) differencesFrom(t confinedDir, f *config.File, m *Manifest) (names []string) {
+	names = ChangedFiles(&Manifest{}, m)
+	if f != nil {
+		names = append(names, ReferencedFiles(f)...)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return c.hasContent(t, name, m, name) })
+}
+
+// ignoredCopies describes a directory into which the set that f names has not been unpacked.
+func (c *WorkingCopy) ignoredCopies(t confinedDir, f *config.File) (lines []string) {
+	stored := filepath.Join(config.PushedFilesDir(c.path), f.PushedFiles)
+	advice := "after quorumta cluster upgrade finish, the node updates and uses its directory"
+	if f.Cluster.ManagedBy == "files" && f.PushedFiles != "" {
+		advice = "deploy the current files and remove the key " + config.PushedFilesKey
+		lines = append(lines, fmt.Sprintf("despite cluster.managed_by: files, the node reads its keys and tables from %s; %s", stored, advice))
+	}
+	names := slices.DeleteFunc(c.differences(t, f, f.PushedFiles), func(name string) bool { return !t.exists(name) })
+	for _, name := range names[:min(len(names), maxReported)] {
+		lines = append(lines, fmt.Sprintf("%s is ignored, because the node reads %s instead; %s", name, stored, advice))
+	}
+	return lines
+}

@@ -1,0 +1,4 @@
+package strict
+
+// Lenient lets external tests assert which types implement lenient.
+type Lenient = lenientScalar

@@ -1,0 +1,66 @@
+package strict
+
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/lazyregexp"
+)
+
+// Word processors and web pages replace quotes and hyphens with characters that mean nothing to YAML.
+const (
+	quotesHint = `replace the typographic quotes with plain ones (" or ')`
+	dashHint   = `replace the typographic dash with a hyphen (-), which starts a list entry`
+)
+
+var (
+	// dashMarker matches a typographic dash in the place of a list entry's hyphen.
+	dashMarker = lazyregexp.New(`^\s*(?:- +)*([‐‑‒–—−])\s`)
+	// openingQuote matches a typographic quote at the start of a key or value.
+	openingQuote = lazyregexp.New(`(?:^\s*|[:\-,]\s+|[\[{,]\s*)([“”„‘’‚«»])`)
+	// closingQuote matches a typographic quote that ends a value which starts with a plain one.
+	closingQuote = lazyregexp.New(`(?:"[^"]*([“”])|'[^']*([‘’]))\s*(?:[,\]}]|$)`)
+	// literalText matches quoted strings and comments, in which any character is allowed.
+	literalText = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'|(?:^|\s)#.*`)
+)
+
+// findPastedCharacter detects typographic punctuation near the error, which another diagnosis has blamed on a
+// zero-based line.
+func (s *syntaxDiagnoser) findPastedCharacter(blamed int) (SyntaxError, bool) {
+	for _, n := range []int{s.previousLine(s.at), blamed, s.at} {
+		if n < 0 {
+			continue
+		}
+		if m := dashMarker.FindStringSubmatchIndex(s.lines[n]); m != nil {
+			return syntaxErrorAt(n, m[2], "the line starts with "+s.lines[n][m[2]:m[3]], dashHint)
+		}
+	}
+	for _, n := range []int{blamed, s.at} {
+		line := literalText.ReplaceAllStringFunc(s.lines[n], func(text string) string { return strings.Repeat("x", len(text)) })
+		for _, pattern := range []*lazyregexp.Regexp{openingQuote, closingQuote} {
+			if m := pattern.FindStringSubmatchIndex(line); m != nil {
+				start, end := max(m[2], m[len(m)-2]), max(m[3], m[len(m)-1])
+				return syntaxErrorAt(n, start, line[start:end]+" is not a quotation mark in YAML", quotesHint)
+			}
+		}
+	}
+	return SyntaxError{}, false
+}
+
+// notePasted records the hint for errors at n or its direct children, if they start with typographic punctuation.
+func (d *Decoder) notePasted(n *yaml.Node) {
+	for _, x := range append([]*yaml.Node{n}, n.Content...) {
+		if x.Kind != yaml.ScalarNode || x.Style != 0 || x.Value == "" || x.Value[0] < 0x80 {
+			continue
+		}
+		if d.pasted == nil {
+			d.pasted = map[Position]string{}
+		}
+		if dashMarker.MatchString(x.Value) {
+			d.pasted[d.At(x)] = dashHint
+		} else if m := openingQuote.FindStringIndex(x.Value); m != nil && m[0] == 0 {
+			d.pasted[d.At(x)] = quotesHint
+		}
+	}
+}

@@ -1,0 +1,28 @@
+package activequeue
+
+import "testing"
+
+func TestShardsTakeTurns(t *testing.T) {
+	var f fairQueue
+	own, other := Leadership{1, 7}, Leadership{2, 3}
+	for range 1000 {
+		f.push(&Job{Key: Key{Office: own}, Sender: "a@example"})
+	}
+	f.push(&Job{Key: Key{Office: other}, Sender: "a@example"})
+	f.pop()
+	if j := f.pop(); j.Office != other {
+		t.Error("the second shard's mail waits behind the whole backlog of the first")
+	}
+}
+
+func TestSingleMessageDoesNotWaitBehindMailing(t *testing.T) {
+	var f fairQueue
+	for range 1000 {
+		f.push(&Job{Key: Key{ID: "list"}, Sender: "a@example", Mailing: true})
+	}
+	f.push(&Job{Key: Key{ID: "one"}, Sender: "a@example"})
+	f.pop()
+	if j := f.pop(); j.ID != "one" {
+		t.Error("a single message waits behind the same sender's mailing")
+	}
+}

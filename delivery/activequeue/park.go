@@ -1,0 +1,101 @@
+package activequeue
+
+import (
+	"maps"
+	"time"
+
+	"quorumta/delivery/site"
+)
+
+const (
+	// parkTime is the longest time a message stays parked, since another of its recipients may become due.
+	parkTime = time.Minute
+	// parkRetention is how long an expired entry is kept, so that Parked can explain the wait until the next sweep.
+	parkRetention = 10 * time.Minute
+	// maxParked limits the number of parked messages. Others are checked on every sweep.
+	maxParked = 200_000
+)
+
+// Parking says why a message is parked.
+type Parking struct {
+	// Site is the suspended destination, or nil if the reason concerns the message.
+	Site *site.Site
+	// Suspension is the key of an operator's suspension, if that is the reason. Forgotten is when it will have delayed
+	// the message for too long, or zero if it ends in time.
+	Suspension string
+	Forgotten  time.Time
+}
+
+// parking records until when a message is parked, and why.
+type parking struct {
+	until time.Time
+	why   Parking
+}
+
+// Park blocks admission of a due message until Unpark is called or parkTime has passed. A nonzero deadline ends the
+// parking earlier and routes the message again. why may be nil.
+func (w *Window) Park(k Key, why *Parking, deadline time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.parked) >= maxParked {
+		return
+	}
+	until := w.now().Add(parkTime)
+	if !deadline.IsZero() && deadline.Before(until) {
+		until = deadline
+		w.timers = append(w.timers, reminder{deadline, k})
+	}
+	p := parking{until: until}
+	if why != nil {
+		p.why = *why
+	}
+	w.parked[k] = p
+}
+
+// Unpark releases all parked and paced messages and requests a sweep. It is called when suspensions change.
+func (w *Window) Unpark() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, p := range w.paced {
+		p.until = time.Time{}
+	}
+	if len(w.parked) == 0 {
+		return
+	}
+	clear(w.parked)
+	w.requestSweepLocked()
+}
+
+// parkedLocked reports whether a message is parked, and removes an expired entry.
+func (w *Window) parkedLocked(k Key) bool {
+	p, ok := w.parked[k]
+	if ok && !w.now().Before(p.until) {
+		delete(w.parked, k)
+		return false
+	}
+	return ok
+}
+
+// pruneParkedLocked removes the entries that no sweep has renewed, usually because their messages have left the
+// queue. It scans at most once per parkTime.
+func (w *Window) pruneParkedLocked(now time.Time) {
+	if now.Sub(w.prunedAt) < parkTime {
+		return
+	}
+	w.prunedAt = now
+	maps.DeleteFunc(w.parked, func(_ Key, p parking) bool { return now.Sub(p.until) > parkRetention })
+}
+
+// Parked returns why a message is parked, or the zero Parking.
+func (w *Window) Parked(k Key) Parking {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.parked[k].why
+}
+
+// requestSweepLocked asks the scanners of all shards to sweep the index.
+func (w *Window) requestSweepLocked() {
+	w.sweeps++
+	close(w.sweep)
+	w.sweep = make(chan struct{})
+}

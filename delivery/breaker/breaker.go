@@ -1,0 +1,459 @@
+package breaker
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/policy/providers"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+const (
+	// maxGroups limits the groups of a hop. Further replies are grouped without their codes.
+	maxGroups = 32
+	// lastingLimit is how long a rate limit pauses the whole hop before it pauses only the senders that meet it.
+	lastingLimit = 4 * time.Second
+	// pausedDomains is the number of refused domains from which a sender is paused for all outside domains.
+	pausedDomains = 3
+)
+
+// Key identifies a queued recipient.
+type Key struct {
+	ID mail.MessageID
+	N  uint32
+}
+
+// Transaction is a mail transaction with the hop.
+type Transaction struct {
+	Host  string
+	Began time.Time
+	// Application owns the message.
+	Application mail.Application
+	// Upstreams is set if refused recipients can go to another upstream, and Delegated if another node leads the shard.
+	Upstreams, Delegated bool
+	// Helped is set if a helper has just made the transaction for this node.
+	Helped  bool
+	Results []Result
+	// Recall, unless nil, returns some of the hop's latest outcomes from the message history.
+	Recall func() []Past
+	// Judge sets Recovering if a delivery suggests that an outage has ended.
+	Recovering bool
+}
+
+// Result is the hop's response for one recipient.
+type Result struct {
+	Key
+	// Envelope is what the hop saw, and Queued the same before the transport rewrote it.
+	Envelope
+	Queued Envelope
+	// Reply is positive if the recipient was delivered. Otherwise Kind and Class describe it, and Rejected is set if
+	// it would bounce the recipient. A failure without a Kind is ignored.
+	Reply    mail.Reply
+	Kind     event.ErrorKind
+	Class    providers.Class
+	Rejected bool
+	// Previous is the reply that last deferred the recipient, and FirstFailed the local time of its first failure.
+	Previous    mail.Reply
+	FirstFailed time.Time
+	// Tries counts its deferrals so far.
+	Tries int
+	// Elsewhere is the reply with which the recipient has just failed permanently on another node or upstream.
+	Elsewhere mail.Reply
+
+	// Judge sets the remaining fields, and may change Reply and Class.
+	//
+	// Wait is set if the hop has refused the recipient, which must be deferred. Doubtful is set if neither the
+	// wording nor probes rule out that the hop objects to the mail itself.
+	Wait, Doubtful bool
+	// Partial is set if the hop has been accepting other mail amid failures like this one.
+	Partial bool
+	// Early is set if the recipient is retried ahead of its schedule, and TriedEverywhere if the other nodes need not
+	// be asked about it again.
+	Early, TriedEverywhere bool
+	// Pause, unless 0, replaces the retry rules' interval, so that rejected content is not transmitted in between.
+	Pause time.Duration
+
+	// domainAccepted is set if the hop has just accepted another envelope for the recipient's domain, and
+	// domainRefused if it has given one the same reply.
+	domainAccepted, domainRefused bool
+}
+
+// isRepeated reports whether the recipient was last deferred with the same codes.
+func (r *Result) isRepeated() bool { return r.Tries > 0 && SameCodes(r.Previous, r.Reply) }
+
+// NewResult returns the Result for recipient n of m, without a response.
+func NewResult(m *state.Message, n uint32, firstFailed time.Time) Result {
+	r := &m.Recipients[n]
+	return Result{
+		Key: Key{m.Accepted.ID, n}, Queued: Envelope{m.Accepted.Envelope.From, r.Address},
+		Previous: r.Reply, FirstFailed: firstFailed, Tries: int(r.Tries),
+	}
+}
+
+// Refusal describes the failures that are blamed on a hop.
+type Refusal struct {
+	// Since is when the hop began to fail in this way.
+	Since time.Time
+	Host  string
+	Kind  event.ErrorKind
+	Reply mail.Reply
+}
+
+// Breaker holds the transactions in the record of one next hop and login. It is safe for concurrent use.
+type Breaker struct {
+	now      func() time.Time
+	notify   func()
+	created  time.Time
+	recalled sync.Once
+
+	mu       sync.Mutex // guards all below, and is not held during probes
+	controls controls
+	groups   []*group
+	budget   budget
+	// past holds the recalled outcomes, oldest first.
+	past []Past
+	// probeDebt is when the probes for everyday failures would have been sent at one per probeInterval.
+	probeDebt time.Time
+	// wasOpen is the state that Poll last reported.
+	wasOpen bool
+}
+
+// New returns an empty record. notify is called when Poll has work to do, and must not block.
+func New(now func() time.Time, notify func()) *Breaker {
+	return &Breaker{now: now, notify: notify, created: now()}
+}
+
+// Judge records a transaction, and decides what happens to the recipients that were not delivered.
+func (b *Breaker) Judge(t *Transaction, probe Probe) {
+	for i := range t.Results {
+		if r := &t.Results[i]; r.Reply.Positive() {
+			b.recordDelivery(t, r)
+		}
+	}
+	p := prober{probe: probe}
+	for i := range t.Results {
+		r := &t.Results[i]
+		if r.Reply.Positive() || r.Kind == event.ErrorNone {
+			continue
+		}
+		if h := hintOf(r); h != hintFinal {
+			b.recordFailure(t, r, h, b.investigate(t, r, h, &p))
+		}
+	}
+}
+
+// Adopt records deferrals that another process has judged, unless they are known already.
+func (b *Breaker) Adopt(t *Transaction) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range t.Results {
+		r := &t.Results[i]
+		h := hintOf(r)
+		known := slices.ContainsFunc(b.groups, func(g *group) bool { return g.waiters[r.Key] != nil && !g.waiters[r.Key].delegated })
+		if h == hintFinal || known {
+			continue
+		}
+		f := b.groupLocked(r, h).add(t, r, b.now())
+		f.tries = max(f.tries, r.Tries)
+	}
+}
+
+// recordDelivery records a delivery.
+func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, g := range b.groups {
+		delete(g.limited, senderOf(r.Queued.From))
+		f := g.waiters[r.Key]
+		if f != nil {
+			g.remove(f)
+			g.Since = b.now()
+		}
+		if f != nil && f.standing == following {
+			g.creditDomain(f.domain, releaseFactor)
+		}
+		if !isExempt(r.Envelope) {
+			g.endSilence(b.controls.latest, t.Began)
+			g.recordAcceptance(domainOf(r.Queued.To), t.Began, false)
+		}
+		if f != nil && (f.early || g.rejected) {
+			t.Recovering = t.Recovering || (f.early && g.hint != hintLimit && g.released.Before(g.suspected))
+			g.release(b.now())
+			b.budget = budget{}
+			b.budget.spend(b.now())
+		} else if g.sampled && !isExempt(r.Envelope) && g.isNews(&b.controls, domainOf(r.Queued.To), t.Began) && g.prompt() {
+			t.Recovering = true
+		}
+		if f != nil || g.hint.blamesMail() {
+			g.evidence = slices.DeleteFunc(g.evidence, func(f *failure) bool { return f.bounced })
+		}
+	}
+	if !isExempt(r.Envelope) {
+		b.controls.add(r, t.Began)
+	}
+}
+
+// groupLocked returns the group for failures like r, and creates it if necessary.
+func (b *Breaker) groupLocked(r *Result, h hint) *group {
+	s := signature{r.Kind, h, r.Rejected, r.Reply.Code, r.Reply.Enhanced}
+	matches := func(g *group) bool { return g.signature == s }
+	if len(b.groups) >= maxGroups && !slices.ContainsFunc(b.groups, matches) {
+		s = signature{kind: r.Kind, hint: h, rejected: r.Rejected}
+	}
+	if i := slices.IndexFunc(b.groups, matches); i >= 0 {
+		return b.groups[i]
+	}
+	g := newGroup(s, b.now())
+	b.groups = append(b.groups, g)
+	b.notify()
+	return g
+}
+
+// recordFailure adds a failure to its group, and decides whether the recipient waits.
+func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := b.now()
+	g := b.groupLocked(r, h)
+	f := g.add(t, r, now)
+	f.confirmed = f.confirmed || (found == hopAtFault && r.Rejected)
+	f.isolated = f.isolated || found == mailAtFault
+	if found == mailAtFault && r.Rejected {
+		g.dismiss(f)
+		if h == hintMailbox {
+			b.controls.remove(f.domain, r.To)
+		}
+		return
+	}
+	if found == hopAtFault && g.probed.Before(f.At) && len(g.evidence) == 1 {
+		g.probed = now // the probes ran before the failure was recorded
+	}
+	a := g.assess(&b.controls, now)
+	if a.outage && !f.isolated {
+		b.displaceOthersLocked(g, f)
+	}
+	if r.Rejected && !g.mustWait(f, a, now) {
+		g.bounce(f, now)
+		return
+	}
+	// Greylisting ends later for a recipient whose first attempt was later than that of the one just delivered.
+	premature := h == hintGreylisting && now.Sub(g.released) < doubtInterval && now.Sub(f.At) < maxDoubt
+	if a.suspected {
+		b.startSamplingLocked(g, now)
+		f.early = !f.isolated
+	} else if !g.isDraining(now) && !premature {
+		f.early = false
+	}
+	r.Early = f.early
+	r.TriedEverywhere = !f.early && now.Sub(f.triedEverywhere) < evidenceTTL
+	r.Partial = b.controls.latest.After(g.Since) && now.Sub(b.controls.latest) < maxInterval
+	r.Wait = r.Rejected || (h == hintAccess && inTransaction(r.Kind))
+	r.Doubtful = r.Wait && h != hintAccess && !f.confirmed
+	if g.judgesContent() && !a.shared && !t.Upstreams {
+		r.Pause = max(a.patience-now.Sub(f.At), minSampleInterval)
+	}
+	if h == hintLimit && !t.Upstreams && !t.Delegated {
+		g.limitSender(f, r, now)
+	}
+	if g.needsAnnotation(f, a) {
+		r.Reply = annotate(r.Reply)
+	}
+	if !r.Wait || (!a.shared && !f.confirmed) {
+		return
+	}
+	g.retractBounces(now)
+	if r.Class.Scope.Narrow() { // it must count against neither the address nor the submitter
+		r.Class = providers.Class{Meaning: providers.Trouble, Scope: providers.ScopeAccount, Action: providers.Retry, Temporary: true}
+	}
+}
+
+// needsAnnotation reports whether the stored reply must tell helpers and later leaders that other mail fails too.
+func (g *group) needsAnnotation(f *failure, a assessment) bool {
+	switch {
+	case g.hint == hintAccess || !inTransaction(g.kind):
+		return false // the reply itself says so
+	case g.rejected:
+		return f.confirmed || a.widespread || (a.shared && g.hint.blamesMail())
+	}
+	return a.outage && slices.Contains(g.evidence, f)
+}
+
+// RecordTriedEverywhere records that no other node could deliver a recipient either. b may be nil.
+func (b *Breaker) RecordTriedEverywhere(k Key) {
+	b.eachGroup(func(g *group) {
+		if f := g.waiters[k]; f != nil {
+			f.triedEverywhere = b.now()
+		}
+	})
+}
+
+// DeclineHelp reports whether this node should not repeat a leader's attempt, whose replies are in t. That is so if the
+// hop keeps giving this node the same replies, and the budget is spent.
+func (b *Breaker) DeclineHelp(t *Transaction) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := b.now()
+	for i := range t.Results {
+		r := &t.Results[i]
+		at := slices.IndexFunc(b.groups, func(g *group) bool {
+			if g.code != r.Reply.Code || g.enhanced != r.Reply.Enhanced || len(g.waiters) == 0 {
+				return false
+			}
+			works := b.controls.contrast(1)(domainOf(r.Queued.To), g.lastFailure)
+			return !works && (r.isRepeated() || g.trustsProbes(&b.controls, domainOf(r.Queued.To), now) || g.assess(&b.controls, now).widespread)
+		})
+		if at < 0 {
+			return false
+		}
+		r.Kind = b.groups[at].kind
+		t.Host = b.groups[at].Host
+	}
+	return !b.budget.take(now)
+}
+
+// senderLimit describes a sender that has met a limit, and has had no mail accepted since.
+type senderLimit struct {
+	since time.Time
+	// domains lists the recipient domains for which the sender is paused, because of reply.
+	domains []string
+	reply   mail.Reply
+	class   providers.Class
+}
+
+// limitSender narrows a quota or a lasting rate limit to the sender that has met it. If the limit is that of our
+// account, each sender is paused in turn.
+func (g *group) limitSender(f *failure, r *Result, now time.Time) {
+	l := g.limited[f.sender]
+	if l == nil && len(g.limited) >= maxEvidence {
+		return
+	}
+	if l == nil {
+		l = &senderLimit{since: now}
+		g.limited[f.sender] = l
+	}
+	if r.Class.Meaning != providers.Quota && now.Sub(l.since) < lastingLimit {
+		return
+	}
+	if l.reply.Code == 0 { // mail that was released before the limit was met again must wait too
+		g.credit = 0
+		for _, other := range g.waiters {
+			other.due = other.due && other.sender != f.sender
+		}
+	}
+	r.Class.Scope = providers.ScopeSender
+	r.Class.Action = providers.Wait
+	l.reply = r.Reply
+	l.class = r.Class
+	if !slices.Contains(l.domains, f.domain) {
+		l.domains = prepend(l.domains, f.domain, maxDomains)
+	}
+}
+
+// Withhold reports whether t must not be attempted because its sender is paused. If so, it fills in the reply that
+// caused the pause, and the recipients wait like those that got it.
+func (b *Breaker) Withhold(t *Transaction) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, g := range b.groups {
+		l := g.limited[senderOf(t.Results[0].Queued.From)]
+		mayPass := func(r Result) bool {
+			domain := domainOf(r.Queued.To)
+			paused := slices.Contains(l.domains, domain) || (len(l.domains) >= pausedDomains && !b.controls.isInside(domain))
+			f := g.waiters[r.Key]
+			return !paused || (f != nil && f.due)
+		}
+		if l == nil || slices.ContainsFunc(t.Results, mayPass) {
+			continue
+		}
+		t.Host = g.Host
+		for i := range t.Results {
+			r := &t.Results[i]
+			r.Kind = g.kind
+			r.Reply = l.reply
+			r.Class = l.class
+			g.add(t, r, b.now()).early = true
+		}
+		return true
+	}
+	return false
+}
+
+// displaceOthersLocked counts a failure in the outage of g against the replies of the other groups. One of their own
+// waiters shows that the hop has changed its reply, while new mail may only have met a second fault.
+func (b *Breaker) displaceOthersLocked(g *group, f *failure) {
+	for _, other := range b.groups {
+		if other == g {
+			continue
+		}
+		if other.waiters[f.Key] != nil {
+			other.displaced += outageMessages
+		} else if f.tries == 1 {
+			other.displaced++
+		}
+	}
+}
+
+// Refusal returns the failures that are blamed on the hop, or false if the breaker is closed. It has the start of the
+// oldest ones, and the reply of the oldest ones that the hop still gives. b may be nil.
+func (b *Breaker) Refusal() (current Refusal, open bool) {
+	var start time.Time
+	var leastOutdated int
+	b.eachGroup(func(g *group) {
+		a := g.assess(&b.controls, b.now())
+		if !a.outage {
+			return
+		}
+		outdated := g.displaced / outageMessages
+		if !open || cmp.Or(cmp.Compare(outdated, leastOutdated), a.since.Compare(current.Since)) < 0 {
+			current = g.Refusal
+			current.Since = a.since
+			leastOutdated = outdated
+		}
+		if !open || a.since.Before(start) {
+			start = a.since
+		}
+		open = true
+	})
+	current.Since = start
+	return current, open
+}
+
+// HasWaiter reports whether the recipient is retried as soon as the hop recovers. b may be nil.
+func (b *Breaker) HasWaiter(k Key) (found bool) {
+	b.eachGroup(func(g *group) { found = found || (g.waiters[k] != nil && (g.rejected || g.waiters[k].early)) })
+	return found
+}
+
+// EndsSessionsOf reports whether the hop has deferred a recipient by ending its transaction, with the given kind of
+// error. A new session then does not show a recovery. One lost connection may be chance, and timeouts limit their
+// own frequency. b may be nil.
+func (b *Breaker) EndsSessionsOf(k Key, kind event.ErrorKind) (found bool) {
+	b.eachGroup(func(g *group) {
+		if f := g.waiters[k]; f != nil && g.kind == kind && !f.delegated && (f.early || f.sender != "") {
+			found = found || g.code != 0 || (f.tries > 1 && kind != event.ErrorTimeout)
+		}
+	})
+	return found
+}
+
+// Active reports whether Poll must still be called. b may be nil.
+func (b *Breaker) Active() (active bool) {
+	b.eachGroup(func(*group) { active = true })
+	return active
+}
+
+// eachGroup calls f for each group with the lock held. b may be nil.
+func (b *Breaker) eachGroup(f func(*group)) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, g := range b.groups {
+		f(g)
+	}
+}

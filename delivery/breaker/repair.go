@@ -1,0 +1,228 @@
+package breaker
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/policy/providers"
+	"quorumta/queue/event"
+	"quorumta/telemetry/mailflow"
+)
+
+// An outage of one domain, or one that few messages meet, is not sampled. Instead, the first mail that the hop accepts
+// for the domain causes one retest. If that waiter is delivered, each of the others is retried once.
+
+// minSilence is how long a hop must accept nothing after a single deferral for that to suggest an outage.
+const minSilence = 10 * time.Second
+
+// standing is what is known about a deferral, compared with other mail for its domain.
+type standing uint8
+
+const (
+	// uncompared means that the hop has accepted nothing for the domain since.
+	uncompared standing = iota
+	// following means that it has, and that the waiter is retried if the retest succeeds.
+	following
+	// individual means that the deferral is about the mail itself, and refuted that a retest has shown that.
+	individual
+	refuted
+)
+
+// repairState is a waiter's part in the detection of a repair.
+type repairState struct {
+	standing standing
+	// seen is when this process learned of the deferral.
+	seen time.Time
+	// domainRefused is set if probes or the reply have blamed the whole domain, and silence if the hop has accepted
+	// nothing for minSilence afterward.
+	domainRefused, silence bool
+	// retest is set from the decision to retry it until it fails again.
+	retest bool
+}
+
+// repair is the news about one domain since the last Poll.
+type repair struct {
+	// accepted is when the last successful transaction began. announced is set if another node has seen an outage end.
+	accepted  time.Time
+	announced bool
+	// credit is the number of waiters that may follow those that have left.
+	credit int
+}
+
+// awaitsRepair reports whether the group's deferrals can be an outage that a retest must end.
+func (s signature) awaitsRepair() bool {
+	return !s.rejected && s.hint != hintSender && s.hint != hintLimit && s.hint != hintGreylisting
+}
+
+// updateStanding records the failure r of the waiter f.
+func (g *group) updateStanding(f *failure, r *Result, now time.Time) {
+	if f.seen.IsZero() {
+		f.seen = now
+	}
+	f.domainRefused = f.domainRefused || r.domainRefused || mailflow.IsUnknownDomain(r.Reply)
+	switch {
+	case f.retest && f.standing == following:
+		f.standing = refuted
+	case r.domainAccepted || r.Class.Meaning == providers.MailboxFull || !g.awaitsRepair():
+		f.standing = max(f.standing, individual)
+	case f.standing == uncompared:
+		g.uncompared[f.domain] = true
+	}
+	f.retest = false
+}
+
+// recordAcceptance records that a transaction that began at the given time has delivered mail for a domain.
+func (g *group) recordAcceptance(domain string, began time.Time, announced bool) {
+	if !g.uncompared[domain] {
+		return
+	}
+	news := g.repairs[domain]
+	news.accepted = later(news.accepted, began)
+	news.announced = news.announced || announced
+	g.repairs[domain] = news
+}
+
+// RecordRepair records that another node has seen the end of a domain's outage. b may be nil.
+func (b *Breaker) RecordRepair(domain string) {
+	b.eachGroup(func(g *group) { g.recordAcceptance(domain, b.now(), true) })
+}
+
+// creditDomain lets n more waiters of a domain follow.
+func (g *group) creditDomain(domain string, n int) {
+	news := g.repairs[domain]
+	news.credit += n
+	g.repairs[domain] = news
+}
+
+// endSilence records that the hop has accepted mail at the time end, and none since start.
+func (g *group) endSilence(start, end time.Time) {
+	if end.Sub(start) < minSilence || !g.awaitsRepair() {
+		return
+	}
+	for _, f := range g.waiters {
+		if f.standing == uncompared && !f.seen.Before(start) && end.Sub(f.seen) >= minSilence {
+			f.silence = true
+		}
+	}
+}
+
+// startRetest makes Poll retry f.
+func (g *group) startRetest(f *failure) {
+	f.retest = true
+	g.retests = append(g.retests, f)
+}
+
+// planRetests acts on the news about domains. It returns those whose outage seems to have ended, unless another node
+// has said so.
+func (g *group) planRetests(now time.Time) (repaired []string) {
+	if len(g.repairs) == 0 && len(g.uncompared) <= 2*len(g.waiters) {
+		return nil
+	}
+	byDomain := map[string][]*failure{}
+	for _, f := range g.waiters {
+		if _, ok := g.repairs[f.domain]; ok {
+			byDomain[f.domain] = append(byDomain[f.domain], f)
+		}
+	}
+	for domain, waiters := range byDomain {
+		news := g.repairs[domain]
+		if news.credit > 0 {
+			g.releaseFollowers(waiters, min(news.credit, maxRetries))
+		} else if g.compareWaiters(waiters, news, now) && !news.announced {
+			repaired = append(repaired, domain)
+		}
+	}
+	clear(g.repairs)
+	clear(g.uncompared)
+	for _, f := range g.waiters {
+		if f.standing == uncompared {
+			g.uncompared[f.domain] = true
+		}
+	}
+	return repaired
+}
+
+// releaseFollowers retries up to count of a domain's waiters.
+func (g *group) releaseFollowers(waiters []*failure, count int) {
+	for _, f := range waiters {
+		if f.standing > following || f.retest || f.delegated {
+			continue
+		}
+		f.standing = following
+		if count > 0 {
+			count--
+			g.startRetest(f)
+		}
+	}
+}
+
+// compareWaiters judges a domain's waiters after the hop has accepted mail for it. If they seem to have met an outage,
+// it retests one of them and returns true.
+func (g *group) compareWaiters(waiters []*failure, news repair, now time.Time) bool {
+	mistaken := false
+	badAddresses := map[mail.Address]bool{}
+	for _, f := range waiters {
+		mistaken = mistaken || f.standing == refuted
+		if f.standing >= individual && g.kind == event.ErrorRecipient {
+			badAddresses[f.Address] = true
+		}
+	}
+	var stranded []*failure
+	for _, f := range waiters {
+		if f.standing != uncompared || !f.seen.Before(news.accepted) {
+			continue
+		}
+		f.standing = individual
+		if f.domainRefused || !badAddresses[f.Address] {
+			stranded = append(stranded, f)
+		}
+	}
+	if !news.announced && !g.suggestsOutage(stranded, mistaken, now) {
+		return false
+	}
+	for _, f := range stranded {
+		f.standing = following
+	}
+	own := slices.DeleteFunc(stranded, func(f *failure) bool { return f.delegated })
+	if len(own) > 0 {
+		// The first and the last are the most likely to be everyday deferrals from before or after the outage.
+		slices.SortFunc(own, func(x, y *failure) int { return cmp.Or(x.At.Compare(y.At), cmp.Compare(x.ID, y.ID)) })
+		g.startRetest(own[len(own)/2])
+	}
+	return true
+}
+
+// suggestsOutage reports whether the waiters for which a domain has accepted nothing are worth a retest. It takes more
+// of them if an earlier retest was mistaken.
+func (g *group) suggestsOutage(stranded []*failure, mistaken bool, now time.Time) bool {
+	var messages []mail.MessageID
+	var recipients []mail.Address
+	lasting := false
+	for _, f := range stranded {
+		if f.domainRefused {
+			return true
+		}
+		messages = addDistinct(messages, f.ID)
+		recipients = addDistinct(recipients, f.Address)
+		lasting = lasting || f.silence || now.Sub(f.At) >= maxInterval
+	}
+	count := len(messages)
+	if g.kind == event.ErrorRecipient {
+		count = len(stranded)
+	}
+	switch {
+	case g.hint.blamesMail() && len(recipients) < probedRecipients:
+		return false
+	case mistaken:
+		return count >= outageMessages
+	}
+	return count > 1 || lasting
+}
+
+// pendingRetests returns the waiters whose retest has not been made due yet.
+func (g *group) pendingRetests() []*failure {
+	g.retests = slices.DeleteFunc(g.retests, func(f *failure) bool { return !f.retest || f.due || g.waiters[f.Key] != f })
+	return g.retests
+}

@@ -1,0 +1,171 @@
+// Package failover chooses the next step of a delivery attempt: reconnect, try another address, a lower TLS level
+// or another upstream, defer, or bounce. Next derives that step from the attempt's history.
+//
+// The package is pure. Package site opens sessions and package worker runs transactions; each appends what
+// happened to the History and carries out the step. docs/delivery.md lists the differences from Postfix.
+//
+// Invariants:
+//
+//   - A message whose final dot may have been accepted is not sent again in the same attempt.
+//   - An attempt ends: it uses each address once, at each TLS level at most once. Package site may
+//     repeat a handshake with a smaller ClientHello within one try.
+//   - A rejection is temporary if our own fallback may have provoked it.
+package failover
+
+import (
+	"net/netip"
+	"time"
+
+	"quorumta/policy/providers"
+)
+
+// Address is one IP address of a named host.
+type Address struct {
+	Name string
+	At   netip.AddrPort
+}
+
+// sameFamily reports whether both addresses are IPv4, or both IPv6.
+func (a Address) sameFamily(b Address) bool {
+	return a.At.Addr().Unmap().Is4() == b.At.Addr().Unmap().Is4()
+}
+
+// sameHost reports whether both addresses belong to one host name and port.
+func (a Address) sameHost(b Address) bool { return a.Name == b.Name && a.At.Port() == b.At.Port() }
+
+// Level is how far a session was downgraded from the best TLS that its policy and the host allow.
+type Level uint8
+
+const (
+	// Best is Go's secure defaults, or no TLS if the policy disables it or the host does not offer it.
+	Best Level = iota
+	// Legacy allows old versions and ciphers. It stops passive eavesdroppers when the alternative is plaintext
+	// (RFC 7435, section 3).
+	Legacy
+	// Plaintext ignores the host's offer of TLS.
+	Plaintext
+)
+
+// Fault is the reason that a try ended early.
+type Fault uint8
+
+const (
+	// NoFault means that the host's replies explain the result.
+	NoFault Fault = iota
+	// Dropped means that the host broke off the transaction.
+	Dropped
+	// Local means that this node broke off the transaction.
+	Local
+
+	// NoSession means that the connection, greeting, EHLO, TLS policy or login failed. It and the following
+	// faults occur before a transaction.
+	NoSession
+	// TLSRefused means that the host rejected STARTTLS and would continue in plaintext.
+	TLSRefused
+	// TLSClosed means that the host replied 421 to STARTTLS.
+	TLSClosed
+	// HandshakeFailed means that TLS failed without an SMTP reply.
+	HandshakeFailed
+)
+
+// Try is a session that could not be set up, or a mail transaction.
+type Try struct {
+	// Address is zero for a transport without hosts.
+	Address Address
+	Level   Level
+	Fault   Fault
+	// Class classifies the failure or, for a transaction, the deferral that affects the most mail.
+	Class providers.Class
+	Setup
+	Transaction
+}
+
+// Setup holds the details of a session that could not be set up.
+type Setup struct {
+	// Weakest is the lowest level that the TLS policy permits.
+	Weakest Level
+	// BrokenTLS is set if handshakes with the address are known to have failed for History.Patience.
+	BrokenTLS bool
+	// SameTurn is set if the try does not count against the limit on failed sessions: the address was dialed
+	// in parallel with the previous one, or again at a lower TLS level.
+	SameTurn bool
+	// Unfit is set if the host can never meet the sender's TLS requirement (RFC 8689, section 4.2.1).
+	Unfit bool
+}
+
+// Transaction holds the details of a mail transaction.
+type Transaction struct {
+	// Recipients is the number of recipients, of which Deferred and Rejected got such a result. BadMailboxes
+	// counts the rejections that are recognized as being about the mailbox.
+	Recipients, Deferred, Rejected, BadMailboxes int
+	// Sparing is the class of a deferral that other hosts would repeat, or zero.
+	Sparing providers.Class
+	// Matched is set if a deferral matches a pattern of the operator.
+	Matched bool
+	// Dot is set if the final dot may have been sent, and InDoubt if its reply is unknown.
+	Dot, InDoubt bool
+	// Reused is set if the connection was opened for an earlier message, and Carried if it has delivered one.
+	Reused, Carried bool
+	// Open is the number of connections to the destination that were open at the same time.
+	Open int
+}
+
+// isTransaction reports whether the try got as far as a mail transaction.
+func (t *Try) isTransaction() bool { return t.Fault < NoSession }
+
+// sparing returns the class of the try's reply if the destination's other hosts would repeat it.
+func (t *Try) sparing() (providers.Class, bool) {
+	if t.isTransaction() {
+		return t.Sparing, t.Sparing.Action.SparesOtherHosts()
+	}
+	return t.Class, t.Class.Temporary && t.Class.Action.Slows()
+}
+
+// History is what is known about one delivery attempt.
+type History struct {
+	// Tries lists what has happened, oldest first.
+	Tries []Try
+	// Addresses lists the destination's addresses that this node can use. It may be left empty as long as no
+	// recipient has been deferred or rejected.
+	Addresses []Address
+	// Age is how long the message has been queued. After a failed handshake, it is not sent in plaintext
+	// before Age reaches Patience, unless Urgent is set.
+	Age, Patience time.Duration
+	Urgent        bool
+	// Doubts counts the message's earlier attempts that ended in doubt, if the last one may be among them.
+	Doubts int
+	// Upstreams is set if the route has other upstreams.
+	Upstreams bool
+	// Delegable is set if another node can take over. Once a host has TimedOut, the others then get little time.
+	Delegable, TimedOut bool
+	// Halted is set if the attempt cannot open another session.
+	Halted bool
+}
+
+// Skipped returns how many of the most preferred addresses are tried last. An attempt ends when it is in doubt,
+// so an address that never replies to the final dot would otherwise get every attempt.
+func (h *History) Skipped() int {
+	if h.Doubts < 2 || len(h.Addresses) == 0 {
+		return 0
+	}
+	return (h.Doubts - 1) % len(h.Addresses)
+}
+
+// count returns the number of tries that satisfy is.
+func (h *History) count(is func(*Try) bool) (n int) {
+	for i := range h.Tries {
+		if is(&h.Tries[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// lastTransaction returns the index of the last transaction, or -1.
+func (h *History) lastTransaction() int {
+	i := len(h.Tries) - 1
+	for i >= 0 && !h.Tries[i].isTransaction() {
+		i--
+	}
+	return i
+}

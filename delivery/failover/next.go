@@ -1,0 +1,202 @@
+package failover
+
+import (
+	"slices"
+
+	"quorumta/policy/providers"
+)
+
+const (
+	// maxTransactions is the number of addresses to which one attempt offers a message that keeps being
+	// deferred, and maxFailedSessions the number of sessions that may fail to be set up. RFC 5321, section 5.1,
+	// recommends at least two addresses.
+	maxTransactions   = 5
+	maxFailedSessions = 8
+	// trustedSessions is the number of sessions in which a rejection is final. Postfix opens no more than these
+	// (smtp_mx_session_limit), so a misconfigured backup host further down never bounces its mail.
+	trustedSessions = 2
+)
+
+// Action is what an attempt does next.
+type Action uint8
+
+const (
+	// Finish ends an attempt in which no recipient was deferred or rejected.
+	Finish Action = iota
+	// Reconnect starts the attempt again on a new connection, with an empty history.
+	Reconnect
+	// ShedConnection closes a connection that exceeds the host's limit, and leaves the message to the others.
+	ShedConnection
+	// LowerTLS connects to the same address again at Step.Level.
+	LowerTLS
+	// OtherAddress offers the deferred recipients to one of Step.Addresses.
+	OtherAddress
+	// OtherUpstream ends the attempt and passes the undelivered recipients on, if an upstream is available.
+	OtherUpstream
+	// Defer ends an attempt after which at least one recipient waits for a retry.
+	Defer
+	// Bounce ends an attempt in which all undelivered recipients have failed permanently.
+	Bounce
+)
+
+// Finality says which rejections of the last transaction are permanent. The others count as deferrals.
+type Finality uint8
+
+// The values of Finality.
+const (
+	AllFinal Finality = iota
+	BadMailboxesFinal
+	NoneFinal
+)
+
+// Covers reports whether a rejection of the given class is permanent.
+func (f Finality) Covers(c providers.Class) bool {
+	return f == AllFinal || (f == BadMailboxesFinal && c.RejectsRecipient())
+}
+
+// Step is the result of Next.
+type Step struct {
+	Do Action
+	// Level is set for LowerTLS.
+	Level Level
+	// Addresses is set for OtherAddress. Those that are also in Last are tried after the others.
+	Addresses, Last []Address
+	Final           Finality
+	// Soon is set if deferred recipients are retried ahead of their schedule, because TLS may recover.
+	Soon bool
+}
+
+// Next returns the step that follows the last try of h. A history without tries must be Halted.
+func Next(h *History) Step {
+	if !h.Halted {
+		if step, ok := h.repeat(&h.Tries[len(h.Tries)-1]); ok {
+			return step
+		}
+	}
+	final, deferred, rejected, elsewhere := h.result()
+	step := Step{Final: final}
+	if deferred {
+		step.Soon = h.awaitsTLS()
+		step.Addresses = h.remaining()
+	}
+	switch {
+	case len(step.Addresses) > 0:
+		step.Do = OtherAddress
+		step.Last = h.redundant(step.Addresses)
+	case h.Upstreams && (deferred || elsewhere):
+		step.Do = OtherUpstream
+	case deferred:
+		step.Do = Defer
+	case rejected:
+		step.Do = Bounce
+	}
+	return step
+}
+
+// repeat returns the step, if any, that gives the host of the last try another chance.
+func (h *History) repeat(t *Try) (Step, bool) {
+	all := t.Recipients > 0 && t.Deferred == t.Recipients
+	do := t.Class.Action
+	switch {
+	case t.Fault == TLSRefused:
+		return Step{Do: LowerTLS, Level: Plaintext}, t.Level < Plaintext && t.Weakest == Plaintext
+	case t.Fault == HandshakeFailed:
+		waited := h.Age >= h.Patience || h.Urgent || t.BrokenTLS
+		return Step{Do: LowerTLS, Level: t.Level + 1}, t.Level < t.Weakest && (t.Level+1 < Plaintext || waited)
+	case t.Reused && t.Fault == Dropped && !t.Dot, all && t.Carried && do == providers.NewConnection:
+		return Step{Do: Reconnect}, true // the host has closed an idle session or reached its message limit
+	}
+	return Step{Do: ShedConnection}, all && t.Open > 1 && (do == providers.FewerConnections || do == providers.FewerOrNextHost)
+}
+
+// result returns the attempt's result if it ended now: whether any recipient is deferred, whether any is
+// permanently rejected, and whether another route might accept a rejected one.
+func (h *History) result() (final Finality, deferred, rejected, elsewhere bool) {
+	i := h.lastTransaction()
+	if i < 0 {
+		// Without a session, mail bounces only if every address is unfit.
+		if len(h.Tries) == 0 || h.count(func(t *Try) bool { return !t.Unfit }) > 0 || len(h.untried()) > 0 {
+			return NoneFinal, true, false, false
+		}
+		return AllFinal, false, true, true
+	}
+	t := &h.Tries[i]
+	final = h.finality(i)
+	permanent := t.Rejected
+	switch final {
+	case BadMailboxesFinal:
+		permanent = t.BadMailboxes
+	case NoneFinal:
+		permanent = 0
+	}
+	return final, t.Deferred > 0 || permanent < t.Rejected, permanent > 0, t.Rejected > t.BadMailboxes
+}
+
+// finality returns which rejections of the transaction h.Tries[i] are permanent. A host may reject mail only
+// because we downgraded the session, and it need not say so.
+func (h *History) finality(i int) Finality {
+	before := History{Tries: h.Tries[:i]}
+	sessions := before.count(func(t *Try) bool { return t.isTransaction() || t.Fault == TLSClosed })
+	switch level := h.Tries[i].Level; {
+	case level == Plaintext || sessions >= trustedSessions || h.Skipped() > 0:
+		return NoneFinal
+	case level == Legacy:
+		return BadMailboxesFinal
+	}
+	return AllFinal
+}
+
+// awaitsTLS reports whether a failure of opportunistic TLS may be the reason that mail is deferred.
+func (h *History) awaitsTLS() bool {
+	return h.count(func(t *Try) bool {
+		unusable := t.Fault == TLSClosed || (t.Fault == HandshakeFailed && t.Level == Legacy)
+		return (unusable && t.Weakest == Plaintext) || (t.Level > Best && t.Rejected > 0)
+	}) > 0
+}
+
+// untried returns the addresses that the attempt has not used.
+func (h *History) untried() []Address {
+	return slices.DeleteFunc(slices.Clone(h.Addresses), func(a Address) bool {
+		return h.count(func(t *Try) bool { return t.Address == a }) > 0
+	})
+}
+
+// remaining returns the addresses to which the attempt may still offer the message (RFC 5321, section 5.1).
+func (h *History) remaining() []Address {
+	if h.Halted || h.count(func(t *Try) bool { return t.InDoubt || t.Matched || t.Fault == Local }) > 0 ||
+		h.count((*Try).isTransaction) >= maxTransactions ||
+		h.count(func(t *Try) bool { return !t.isTransaction() && !t.SameTurn }) >= maxFailedSessions {
+		return nil
+	}
+	rest := h.untried()
+	for i := range h.Tries {
+		class, spares := h.Tries[i].sparing()
+		if !spares {
+			continue
+		}
+		if class.Scope == providers.ScopeSender || class.Scope == providers.ScopeRecipient || class.Meaning == providers.Quota {
+			return nil
+		}
+		// The other hosts would reply the same, except that the other family sees another address of ours.
+		return slices.DeleteFunc(rest, func(a Address) bool {
+			return h.count(func(t *Try) bool {
+				_, spares := t.sparing()
+				return (spares || t.isTransaction()) && t.Address.sameFamily(a)
+			}) > 0
+		})
+	}
+	return rest
+}
+
+// redundant returns the addresses of rest whose host has already deferred the message over the same family. They
+// wait for that host's other family and, after the trusted sessions, for all other hosts.
+func (h *History) redundant(rest []Address) (last []Address) {
+	late := h.count((*Try).isTransaction) >= trustedSessions
+	for _, a := range rest {
+		seen := h.count(func(t *Try) bool { return t.isTransaction() && t.Address.sameHost(a) && t.Address.sameFamily(a) }) > 0
+		if seen && (late || slices.ContainsFunc(rest, func(b Address) bool { return b.sameHost(a) && !b.sameFamily(a) })) {
+			last = append(last, a)
+		}
+	}
+	return last
+}

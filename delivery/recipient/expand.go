@@ -1,0 +1,188 @@
+package recipient
+
+import (
+	"fmt"
+
+	"quorumta/delivery/route"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// MERGED(expand) turns a router's alias or list expansion into Expanded events. The events name the new
+// recipients and their DSN parameters (RFC 3461, section 5.2.7), in parts small enough for one log entry each.
+// The package is pure: it has no clock and does no I/O.
+//
+// No recipient is lost if a node crashes between two parts. The original recipient stays pending until the
+// last part is committed, and a repeated expansion omits the recipients already added. Concurrent expansions
+// add no duplicates, because each part states the recipient count that it expects.
+
+const (
+	// maxExpandedRecipients is the maximum number of recipients of a message after expansion.
+	maxExpandedRecipients = 250_000
+	// maxPartRecipients and maxPartBytes limit the recipients and bytes in one event.
+	maxPartRecipients = 500
+	maxPartBytes      = 64 << 10
+)
+
+// ExpansionEvents holds the events of one expansion, to be committed in order.
+type ExpansionEvents struct {
+	Parts []*event.Expanded
+	// Report is the action of the success DSN to send with the last part, or "" for none.
+	Report SuccessAction
+}
+
+// SuccessAction is the Action of a success DSN (RFC 3464, section 2.3.3).
+type SuccessAction string
+
+// ActionDelivered is reported for a mailing list or an empty expansion, and ActionExpanded for an alias with several
+// targets.
+const (
+	ActionDelivered SuccessAction = "delivered"
+	ActionExpanded  SuccessAction = "expanded"
+)
+
+// Count returns the number of recipients that the expansion adds.
+func (f *ExpansionEvents) Count() int {
+	n := 0
+	for _, part := range f.Parts {
+		n += len(part.Into)
+	}
+	return n
+}
+
+// Expand returns the events that expand recipient n of m according to d. It fails if the message would exceed maxExpandedRecipients
+// recipients.
+func Expand(m *state.Message, n uint32, d *route.Decision) (ExpansionEvents, error) {
+	return NewExpansionIndex(m).Expand(n, d)
+}
+
+// Expand returns the events that expand recipient n according to d, assuming that all events passed to Apply are
+// committed. It fails if the message would exceed maxExpandedRecipients recipients.
+func (b *ExpansionIndex) Expand(n uint32, d *route.Decision) (ExpansionEvents, error) {
+	x := expansion{tracker: b, m: b.m, n: n, d: d}
+	for i := range d.Into {
+		if d.Into[i].Self {
+			x.copied = true
+		} else {
+			x.others++
+		}
+	}
+	children := x.children()
+	if len(x.m.Recipients)-1+len(children) > maxExpandedRecipients { // they replace recipient n
+		return ExpansionEvents{}, fmt.Errorf("too many recipients (%d) in the expansion of <%s>: the limit is %d per message",
+			len(children), x.m.Recipients[n].Address, maxExpandedRecipients)
+	}
+	return ExpansionEvents{Parts: x.splitIntoEvents(children), Report: x.successAction()}, nil
+}
+
+// expansion is the working state for expanding one recipient.
+type expansion struct {
+	tracker *ExpansionIndex
+	m       *state.Message
+	n       uint32
+	d       *route.Decision
+	// others counts the targets other than the recipient itself. copied is set if the recipient also keeps a
+	// copy.
+	others int
+	copied bool
+}
+
+// children returns the new recipients, omitting duplicates and those that the message already has.
+func (e *expansion) children() []event.Child {
+	known := e.tracker.duplicateFilter(e.n)
+	targets := make(map[recipientKey]bool, len(e.d.Into))
+	var list []event.Child
+	for i := range e.d.Into {
+		c := &e.d.Into[i]
+		key := newRecipientKey(c.Address, c.Item)
+		if targets[key] || known(key) {
+			continue
+		}
+		targets[key] = true
+		child := event.Child{Item: c.Item, Apart: c.Self}
+		child.Recipient = e.childRecipient(c)
+		child.Copy = e.m.Recipients[e.n].Copy || (e.copied && !c.Self)
+		list = append(list, child)
+	}
+	return list
+}
+
+// childRecipient returns the envelope recipient for c, with the DSN parameters that it inherits.
+func (e *expansion) childRecipient(c *route.Child) mail.Recipient {
+	of := e.m.Recipients[e.n].Recipient
+	switch {
+	case c.Self:
+		return of
+	case e.isList() && !e.copied:
+		// A mailing list does not inherit the sender's DSN parameters (section 5.2.7.1).
+		return mail.Recipient{Address: c.Address}
+	case e.copied && e.d.Handling.Errors != nil:
+		return mail.Recipient{Address: c.Address}
+	case e.copied:
+		// The sender does not know about the copy and gets no DSN for it.
+		return mail.Recipient{Address: c.Address, Notify: mail.NotifyNever}
+	case e.others > 1:
+		of.Notify = withoutSuccess(of.Notify) // section 5.2.7.3 (c)
+	}
+	if of.Original == "" && of.Address.ASCII() {
+		// Preserve the address that the sender used (section 5.2.1).
+		of.Original = "rfc822;" + of.Address.String()
+	}
+	of.Address = c.Address
+	return of
+}
+
+// withoutSuccess removes SUCCESS from n, and returns NotifyNever if nothing remains.
+func withoutSuccess(n mail.Notify) mail.Notify {
+	if n&mail.NotifySuccess == 0 {
+		return n
+	}
+	n &^= mail.NotifySuccess
+	if n == 0 {
+		return mail.NotifyNever
+	}
+	return n
+}
+
+// isList reports whether the expansion is a mailing list, that is, it has its own address for bounces.
+func (e *expansion) isList() bool { return e.d.Handling.Errors != nil }
+
+// successAction returns the action of the success DSN for the expanded recipient, or "" for none. An alias
+// with a single target passes the request on to that target (section 5.2.7.2).
+func (e *expansion) successAction() SuccessAction {
+	switch {
+	case e.copied || e.m.Recipients[e.n].Notify&mail.NotifySuccess == 0:
+		return ""
+	case e.isList() || e.others == 0:
+		return ActionDelivered
+	case e.others > 1:
+		return ActionExpanded
+	}
+	return ""
+}
+
+// splitIntoEvents distributes children over one or more ActionExpanded events of limited size.
+func (e *expansion) splitIntoEvents(children []event.Child) []*event.Expanded {
+	count := uint32(len(e.m.Recipients))
+	next := func() *event.Expanded {
+		return &event.Expanded{Recipient: e.n, Router: e.d.Router, Count: count, Handling: e.d.Handling}
+	}
+	part := next()
+	size := 0
+	parts := []*event.Expanded{part}
+	for _, c := range children {
+		bytes := len(c.Address.Local) + len(c.Address.Domain) + len(c.Original) + len(c.Item)
+		if len(part.Into) == maxPartRecipients || (size > 0 && size+bytes > maxPartBytes) {
+			part.More = true
+			count += uint32(len(part.Into))
+			part = next()
+			size = 0
+			parts = append(parts, part)
+		}
+		part.Into = append(part.Into, c)
+		size += bytes
+	}
+	part.Nobody = len(part.Into) == 0
+	return parts
+}

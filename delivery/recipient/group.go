@@ -1,0 +1,198 @@
+package recipient
+
+import (
+	"context"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/delivery/route"
+	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/queue/state"
+	"quorumta/security/tlspolicy"
+)
+
+// MERGED(sorting) routes the recipients of a message and groups them by destination. It has no state of its
+// own.
+
+// RoutingResult is the result of routing the recipients of a message.
+type RoutingResult struct {
+	// Groups holds the deliverable recipients by destination, in order of first appearance.
+	Groups []Group
+	// Ended holds the recipients that routing failed or deferred, grouped by their handling.
+	Ended []Unrouted
+	// Expanded holds the recipients that are aliases or lists.
+	Expanded []Routed
+}
+
+// Group is a set of recipients with the same router, destination and handling.
+type Group struct {
+	// NextHops is as in route.Decision.
+	NextHops string
+	Target   route.Target
+	// WaysOut, unless nil, lists all upstreams in the order for this message. Target is one of them.
+	WaysOut    *route.Upstreams
+	Router     string
+	Handling   mail.Handling
+	Recipients []uint32
+}
+
+// Targets returns all destinations for the group, in order of preference.
+func (g *Group) Targets() []route.Target {
+	if g.WaysOut == nil {
+		return []route.Target{g.Target}
+	}
+	return g.WaysOut.Targets
+}
+
+// Unrouted is a set of failed or deferred recipients whose DSNs go to the same address.
+type Unrouted struct {
+	Handling mail.Handling
+	List     []Routed
+}
+
+// Routed is a recipient's index with its routing decision.
+type Routed struct {
+	N        uint32
+	Decision route.Decision
+}
+
+// RoutingRules holds the configuration for routing and grouping recipients.
+type RoutingRules struct {
+	Router *route.Table
+	// TLS looks up the TLS policies of domains; nil disables the lookups.
+	TLS *tlspolicy.Checker
+	// Forwards is set if forwarded mail gets a different reverse-path.
+	Forwards bool
+	// Vars reports whether a transport's expressions use variables. If they do not, or Vars is nil, recipients
+	// that differ only in variables share a group.
+	Vars func(transport string) bool
+	// Hosts returns the operator's routing override for a recipient. If nil, only the message's own override
+	// applies.
+	Hosts func(m *state.Message, n uint32) []string
+	// Leaving adds a recipient's egress settings to a target. An error makes the target unusable for now.
+	Leaving func(ctx context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error)
+}
+
+// groupKey is what the recipients of a group have in common.
+type groupKey struct {
+	router, target, handling, domain string
+	forwarded                        bool // may need a different reverse-path
+}
+
+// Sort routes the given recipients of m and groups the results.
+func (r *RoutingRules) Sort(ctx context.Context, opener Opener, m *state.Message, recipients []uint32) (all RoutingResult) {
+	groups := map[groupKey]int{}
+	endings := map[string]int{}
+	fields := HeaderLoader(opener, &m.Accepted)
+	span := trace.SpanFromContext(ctx)
+	for _, n := range recipients {
+		q := RoutingRequest(m, n, fields)
+		q.Facts.Span = span
+		if r.Hosts != nil {
+			q.Hosts = r.Hosts(m, n)
+		}
+		decision := r.applyEgress(ctx, r.Router.Route(ctx, q), q.Facts, m.Accepted.ID)
+		handling := m.Handling(n).Merge(decision.Handling)
+		switch decision.Kind {
+		case route.Deliver:
+			g := Group{WaysOut: decision.WaysOut, Target: decision.Target, Router: decision.Router, NextHops: decision.NextHops, Handling: handling}
+			key := r.prepareGroup(ctx, &g, &m.Accepted.Envelope, q.Facts.Rcpt.Domain)
+			key.forwarded = r.Forwards && IsForwarded(m, n)
+			i, ok := groups[key]
+			if !ok {
+				i = len(all.Groups)
+				groups[key] = i
+				all.Groups = append(all.Groups, g)
+			}
+			all.Groups[i].Recipients = append(all.Groups[i].Recipients, n)
+		case route.Expand:
+			all.Expanded = append(all.Expanded, Routed{n, decision})
+		default:
+			r.TLS.CountDNSSECFailure(decision.Bogus)
+			handling.Vars = nil // DSNs do not use variables
+			i, ok := endings[handling.Key()]
+			if !ok {
+				i = len(all.Ended)
+				endings[handling.Key()] = i
+				all.Ended = append(all.Ended, Unrouted{Handling: handling})
+			}
+			all.Ended[i].List = append(all.Ended[i].List, Routed{n, decision})
+		}
+	}
+	return all
+}
+
+// prepareGroup applies the TLS policy to the targets of g, and returns the group key for a recipient in
+// domain. It clears the group's variables if no transport uses them.
+func (r *RoutingRules) prepareGroup(ctx context.Context, g *Group, e *mail.Envelope, domain string) groupKey {
+	key := groupKey{router: g.Router}
+	vars := false
+	targets := g.Targets()
+	for i := range targets {
+		t := &targets[i]
+		t.LookupTLSPolicy(ctx, r.TLS, e)
+		if i > 0 {
+			key.target += "\n"
+		}
+		key.target += t.Key
+		vars = vars || (r.Vars != nil && r.Vars(t.Transport))
+		if t.Way != nil && t.Way.Limits.OneDomain {
+			key.domain = domain
+		}
+	}
+	g.Target = targets[0]
+	if !vars {
+		g.Handling.Vars = nil
+	}
+	key.handling = g.Handling.Key()
+	return key
+}
+
+// applyEgress adds the egress settings to a Deliver decision. If that fails, it returns a Defer decision.
+func (r *RoutingRules) applyEgress(ctx context.Context, x route.Decision, facts *policy.Input, id mail.MessageID) route.Decision {
+	if x.Kind != route.Deliver {
+		return x
+	}
+	if x.WaysOut != nil {
+		return r.applyEgressToUpstreams(ctx, x, facts, id)
+	}
+	target, err := r.Leaving(ctx, x.Target, facts, id)
+	if err != nil {
+		return route.Decision{Kind: route.Defer, Router: x.Router, Reply: mail.Reply{Code: 451, Enhanced: "4.3.5", Text: err.Error()}}
+	}
+	x.Target = target
+	return x
+}
+
+// applyEgressToUpstreams is applyEgress for several upstreams. It orders them for the message and drops
+// unusable ones, and defers only if none remains.
+func (r *RoutingRules) applyEgressToUpstreams(ctx context.Context, x route.Decision, facts *policy.Input, id mail.MessageID) route.Decision {
+	upstreams := route.Upstreams{Incomplete: x.WaysOut.Incomplete}
+	var last route.Decision
+	for _, t := range x.WaysOut.Ordered(id) {
+		t.Data = x.Target.Data
+		last = r.applyEgress(ctx, route.Decision{Kind: route.Deliver, Router: x.Router, Target: t}, facts, id)
+		if last.Kind == route.Deliver {
+			upstreams.Targets = append(upstreams.Targets, last.Target)
+		} else {
+			upstreams.Incomplete = true
+		}
+	}
+	if len(upstreams.Targets) == 0 {
+		return last
+	}
+	x.Target = upstreams.Targets[0]
+	x.WaysOut = &upstreams
+	return x
+}
+
+// IsForwarded reports whether recipient n results from expansion to an address other than the one that the
+// sender used. A recipient that expands to itself, as when a copy is added, is not forwarded.
+func IsForwarded(m *state.Message, n uint32) bool {
+	if m.Recipients[n].Parent == 0 {
+		return false
+	}
+	list := m.Ancestors(n)
+	return m.Recipients[list[len(list)-1]].Address != m.Recipients[n].Address
+}

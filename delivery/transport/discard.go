@@ -1,0 +1,38 @@
+package transport
+
+import (
+	"context"
+
+	"quorumta/mail"
+)
+
+// MERGED(discard) is a transport that drops messages and records them as delivered. No success DSN is sent,
+// since nothing was actually delivered.
+//
+// The point of no return is the fencing check itself, so no delivery is ever in doubt.
+
+// Discard implements transport.Opener and transport.Conn; it has no state.
+type Discard struct{}
+
+// Open implements transport.Opener.
+func (t Discard) Open(context.Context) (Conn, error) { return t, nil }
+
+// Peer implements transport.Conn.
+func (Discard) Peer() Peer { return Peer{RelaysDSN: true} }
+
+// Send implements transport.Conn.
+func (Discard) Send(_ context.Context, m *Message) (Result, error) {
+	res := Result{Rcpts: make([]mail.Reply, len(m.Recipients))}
+	if err := m.CheckFence(); err != nil {
+		return res, err
+	}
+	res.Dot = true
+	res.Final = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "discarded"}
+	return res, nil
+}
+
+// Closed implements transport.Conn.
+func (Discard) Closed() bool { return false }
+
+// Leave implements transport.Conn.
+func (Discard) Leave(context.Context) {}

@@ -1,0 +1,75 @@
+package smtpclient
+
+import (
+	"errors"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"quorumta/delivery/uplink"
+	"quorumta/internal/testenv"
+)
+
+// watchedPair returns both ends of a TCP connection whose client has a short stall timeout.
+func watchedPair(t *testing.T) (client, server *socket) {
+	testenv.SkipIfShort(t, "waits for the kernel's retransmissions")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	dialed, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = dialed.Close() })
+	accepted, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = accepted.Close() })
+	client = wrapSocket(dialed)
+	client.watch(new(uplink.Link).NewPath(), time.Second)
+	return client, newSocket(accepted)
+}
+
+func TestLostPacketsAbortTheSession(t *testing.T) {
+	client, server := watchedPair(t)
+	_, err := server.Write([]byte("220 hello\r\n"))
+	var filterErr error
+	controlErr := server.raw.Control(func(fd uintptr) {
+		dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
+		filterErr = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+	})
+	if err := errors.Join(err, controlErr, filterErr); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Greet(t.Context(), client, Options{Hostname: "us.example", Timeouts: Timeouts{Hello: time.Minute}}); !errors.Is(err, errStalled) {
+		t.Errorf("the session has ended with %v", err)
+	}
+}
+
+func TestRetransmissionPauseIsLimited(t *testing.T) {
+	client, _ := watchedPair(t)
+	var millis int
+	var optionErr error
+	if err := client.raw.Control(func(fd uintptr) {
+		millis, optionErr = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MAX_MS)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(optionErr, unix.ENOPROTOOPT) && millis != 15_000 { // older kernels lack the option
+		t.Errorf("the longest pause is %d ms (%v), want 15 s", millis, optionErr)
+	}
+}
+
+func TestClosedWindowIsNoStall(t *testing.T) {
+	client, _ := watchedPair(t)
+	_ = client.SetDeadline(time.Now().Add(2500 * time.Millisecond))
+	if _, err := client.Write(make([]byte, 64<<20)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the write has ended with %v", err)
+	}
+}

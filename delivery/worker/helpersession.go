@@ -1,0 +1,360 @@
+package worker
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/delivery/breaker"
+	"quorumta/delivery/delegation"
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/recipient"
+	"quorumta/delivery/route"
+	"quorumta/internal/rpc"
+	"quorumta/mail"
+	"quorumta/queue"
+	"quorumta/queue/event"
+)
+
+// maxReasonBytes limits the reason that a delegated claim stores, in bytes.
+const maxReasonBytes = 300
+
+// sessionResult is how a conversation with a helper has ended.
+type sessionResult uint8
+
+const (
+	helperFinished sessionResult = iota
+	helperSuspended
+	helperUnavailable
+	helperUnsuitable
+	helperUnreachable
+	// jobInterrupted means that the message or the leadership has changed, or that a claim was lost.
+	jobInterrupted
+)
+
+// helperSession is the leader's side of one session with a helper.
+type helperSession struct {
+	*delegatedJob
+	helper event.Process
+	span   trace.Span
+	// claims holds the helper's attempts that have recipients without an outcome, by Step.Attempt.
+	claims map[int]*delegatedClaim
+}
+
+// delegatedClaim is a claim that the leader holds for a helper.
+type delegatedClaim struct {
+	*Attempt
+	// permitted is set once the helper may have sent a final dot.
+	permitted bool
+}
+
+// converse gives recipients to a helper and serves its requests. When it returns, all of their claims have ended.
+func (d *delegatedJob) converse(helper string, recipients []uint32) sessionResult {
+	if !d.isWanted() {
+		return jobInterrupted
+	}
+	c := helperSession{delegatedJob: d, helper: event.Process{Node: helper}, claims: map[int]*delegatedClaim{}}
+	a := d.NewAttempt(d.leader, d.m, nil)
+	a.continueJobTrace(d.job)
+	_, c.span = a.startMessageSpan(d.workCtx, "delivery.delegate")
+	defer c.span.End()
+	if len(d.failures) == 0 && !d.waitTraced { // otherwise an attempt covers that time
+		d.waitTraced = true
+		a.spanContext = c.span.SpanContext()
+		a.traceJobWait(d.workCtx, d.job)
+	}
+	c.span.SetAttributes(
+		attribute.String("quorumta.leader", d.o.Process.Node), attribute.String("quorumta.helper", helper),
+		attribute.String("quorumta.delegation.reason", c.reason()), attribute.Int("quorumta.recipients", len(recipients)))
+	task := d.task
+	task.Recipients = recipients
+	task.Rejected = c.rejections(recipients)
+	parent := c.span.SpanContext()
+	task.Trace = event.Trace{TraceID: parent.TraceID(), SpanID: parent.SpanID(), Flags: byte(parent.TraceFlags())}
+
+	end := jobInterrupted
+	defer func() { c.abandonClaims(end == helperUnreachable) }() // also after a panic
+	end = c.exchange(delegation.NewClient(d.o.Delegation.Send, helper, &task))
+	if len(c.claims) > 0 {
+		return jobInterrupted
+	}
+	return end
+}
+
+// rejections returns the value of Task.Rejected.
+func (c *helperSession) rejections(recipients []uint32) map[uint32]mail.Reply {
+	rejected := map[uint32]mail.Reply{}
+	for _, n := range recipients {
+		for _, f := range c.failures[n] {
+			if v := &f.Verdict; f.Stage == delegation.Transaction && v.What == outcome.Failed && !c.isDisputed(v) {
+				rejected[n] = mail.Reply{Code: v.Reply.Code, Enhanced: v.Reply.Enhanced}
+			}
+		}
+	}
+	return rejected
+}
+
+// reason says why this node does not deliver the job itself.
+func (c *helperSession) reason() string {
+	text := c.ticket.String()
+	return strings.ToValidUTF8(text[:min(len(text), maxReasonBytes)], "")
+}
+
+// exchange answers the helper's steps until the session ends.
+func (c *helperSession) exchange(client *delegation.Client) sessionResult {
+	deadline := c.o.Now().Add(maxConfirmWait)
+	var answer delegation.Answer
+	for {
+		step, err := client.Next(c.workCtx, answer)
+		switch {
+		case errors.Is(err, rpc.ErrNoMethod):
+			return helperUnsuitable
+		case err != nil && c.workCtx.Err() != nil:
+			return jobInterrupted
+		case err != nil:
+			c.span.SetStatus(codes.Error, err.Error())
+			return helperUnreachable
+		}
+		answer = c.serveStep(&step)
+		if end, ended := c.endingAfter(step.Action, deadline); ended {
+			client.End(c.workCtx, answer)
+			return end
+		}
+	}
+}
+
+// endingAfter reports whether the session ends after a step, and how. An attempt in progress is never cut short.
+func (c *helperSession) endingAfter(action delegation.Action, deadline time.Time) (sessionResult, bool) {
+	switch {
+	case action == delegation.Finished:
+		return helperFinished, true
+	case action == delegation.Suspended:
+		return helperSuspended, true
+	case action == delegation.Unavailable:
+		return helperUnavailable, true
+	case action == delegation.Unsuitable:
+		return helperUnsuitable, true
+	case len(c.claims) > 0:
+		return 0, false
+	case len(c.untriedBy(c.helper.Node)) == 0:
+		return helperFinished, true
+	case !c.isWanted():
+		return jobInterrupted, true
+	}
+	return helperUnavailable, c.o.Now().After(deadline)
+}
+
+// serveStep carries out one step of the helper.
+func (c *helperSession) serveStep(step *delegation.Step) delegation.Answer {
+	switch step.Action {
+	case delegation.Claim:
+		return delegation.Answer{OK: c.claim(step)}
+	case delegation.Permit:
+		return c.permit(step)
+	case delegation.Record:
+		return delegation.Answer{OK: c.record(step)}
+	case delegation.Expand:
+		return delegation.Answer{OK: c.expand(step.Expansions)}
+	}
+	return delegation.Answer{}
+}
+
+// isSubset reports whether part is not empty and has only elements of all.
+func isSubset(part, all []uint32) bool {
+	return len(part) > 0 && !slices.ContainsFunc(part, func(n uint32) bool { return !slices.Contains(all, n) })
+}
+
+// newAttempt returns an attempt whose spans belong to the conversation.
+func (c *helperSession) newAttempt(recipients []uint32) *Attempt {
+	a := c.NewAttempt(c.leader, c.m, recipients)
+	a.spanContext = c.span.SpanContext()
+	return a
+}
+
+// claim proposes the claim for an attempt of the helper, and reports whether that was possible.
+func (c *helperSession) claim(step *delegation.Step) bool {
+	if c.claims[step.Attempt] != nil || !isSubset(step.Recipients, c.open) {
+		return false
+	}
+	c.helper.Boot = step.Report.By.Boot
+	a := c.newAttempt(step.Recipients)
+	a.delegated = event.Delegation{Helper: c.helper.Node, Reason: c.reason()}
+	a.beginClaim()
+	if a.claimErr != nil {
+		return false
+	}
+	c.claims[step.Attempt] = &delegatedClaim{Attempt: a}
+	return true
+}
+
+// permit runs the fencing check for the helper's final dot.
+func (c *helperSession) permit(step *delegation.Step) delegation.Answer {
+	held := c.claims[step.Attempt]
+	if held == nil || held.awaitClaim() != nil || !isSubset(step.Recipients, held.recipients) {
+		return delegation.Answer{}
+	}
+	if len(c.o.Suspensions.Unsuspended(c.m, step.Recipients)) < len(step.Recipients) {
+		return delegation.Answer{}
+	}
+	held.claim.Recipients = step.Recipients
+	if held.fencingCheck() != nil {
+		return delegation.Answer{}
+	}
+	held.permitted = true
+	return delegation.Answer{OK: true, Claim: held.claim.Number}
+}
+
+// record commits the helper's verdicts, except that it keeps back the failures for which other nodes must be asked.
+// It returns false if the report does not fit the session.
+func (c *helperSession) record(step *delegation.Step) bool {
+	report := &step.Report
+	verdicts := make([]outcome.Verdict, len(report.Verdicts))
+	for i := range verdicts {
+		verdicts[i] = decodeVerdict(&report.Verdicts[i])
+	}
+	a := c.takeAttempt(step.Attempt, recipientsOf(verdicts))
+	if a == nil {
+		return false
+	}
+	a.adoptReport(report)
+	late := a.newLateRecorder(verdicts)
+	for i := range verdicts {
+		v := &verdicts[i]
+		switch {
+		case v.What == outcome.Returned:
+			v.Kind = event.ErrorNone // the helper's internal error must not delay the next helper
+		case v.What == outcome.InDoubt:
+			v.Soon = a.isFirstDoubt(v)
+			c.markDecided(v.Recipient)
+		case report.Verdicts[i].DependsOnNode || c.isDisputed(v):
+			result := nodeResult{Stage: report.Stage, Verdict: *v}
+			if report.Stage < c.ticket.Stage { // this node has got past that stage
+				result.Verdict.What = outcome.Deferred
+			}
+			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{nodeResult: result, node: c.helper.Node, record: &late})
+			*v = returnedAfter(c.helper.Node, v)
+		case c.isInconclusive(v, report.Stage) || c.repeatsLeader(v):
+			c.markDecided(v.Recipient)
+		case v.What == outcome.Delivered:
+			c.causes(c.ticket.Cause.Key).RecordDelivery()
+			c.markHelped(c.helper.Node, v.Recipient)
+		default:
+			c.markHelped(c.helper.Node, v.Recipient)
+		}
+	}
+	c.recordDueTime(a.Record(verdicts))
+	return true
+}
+
+// takeAttempt returns the attempt that records the outcome of recipients, and removes them from the helper's claim.
+// It returns nil if the helper may not report on them.
+func (c *helperSession) takeAttempt(number int, recipients []uint32) *Attempt {
+	if number == 0 && isSubset(recipients, c.open) {
+		return c.newAttempt(recipients)
+	}
+	held := c.claims[number]
+	if held == nil || !isSubset(recipients, held.recipients) {
+		return nil
+	}
+	_ = held.awaitClaim() // Record handles the error
+	part := *held.Attempt
+	part.recipients = recipients
+	held.recipients = slices.DeleteFunc(slices.Clone(held.recipients), func(n uint32) bool { return slices.Contains(recipients, n) })
+	if len(held.recipients) == 0 {
+		delete(c.claims, number)
+	}
+	return &part
+}
+
+// adoptReport makes the attempt describe that of a helper.
+func (a *Attempt) adoptReport(r *delegation.Report) {
+	a.By = r.By
+	a.Router = r.Router
+	a.Transport = r.Transport
+	a.Handling = r.Handling
+	a.Peer = r.Peer
+	a.MX = r.MX
+	a.DKIM = r.DKIM
+	a.startedAt = a.pool.o.Now().Add(-r.Took)
+}
+
+// isDisputed reports whether a helper's rejection is the reply that another node has found the next hop to give to
+// everybody. The helper's own circuit breaker may not have seen enough mail to know that.
+func (c *helperSession) isDisputed(v *outcome.Verdict) bool {
+	return v.What == outcome.Failed && slices.ContainsFunc(c.failures[v.Recipient], func(f nodeFailure) bool {
+		return f.Disputes(v.Reply)
+	})
+}
+
+// repeatsLeader reports whether a helper has got the same reply as this node, which is then not at fault.
+func (c *helperSession) repeatsLeader(v *outcome.Verdict) bool {
+	return v.Reply.Code != 0 && slices.ContainsFunc(c.ticket.verdicts, func(own outcome.Verdict) bool {
+		return own.Recipient == v.Recipient && own.Kind == v.Kind && breaker.SameCodes(own.Reply, v.Reply)
+	})
+}
+
+// isInconclusive reports whether a helper's verdict is a deferral that does not show this node to be at fault: the
+// helper has got no reply either, or has been throttled by a next hop that rejects everybody.
+func (c *helperSession) isInconclusive(v *outcome.Verdict, stage delegation.Stage) bool {
+	if v.What != outcome.Deferred || stage > c.ticket.Stage {
+		return false
+	}
+	rejectsEverybody := func(f nodeFailure) bool { return f.Disputes(f.Verdict.Reply) }
+	return v.Reply.Code == 0 || slices.ContainsFunc(c.failures[v.Recipient], rejectsEverybody)
+}
+
+// expand commits the helper's alias expansions. It returns false if they do not fit the session.
+func (c *helperSession) expand(expansions []delegation.Expansion) bool {
+	var list []recipient.Routed
+	for _, e := range expansions {
+		if !slices.Contains(c.open, e.Recipient) {
+			return false
+		}
+		decision := route.Decision{Kind: route.Expand, Router: e.Router, Reply: e.Reply, Handling: e.Handling}
+		for _, child := range e.Into {
+			decision.Into = append(decision.Into, route.Child(child))
+		}
+		list = append(list, recipient.Routed{N: e.Recipient, Decision: decision})
+	}
+	if m, queued := c.leader.Message(c.job.ID); queued { // other jobs may have added recipients
+		c.o.Delegation.Expand(c.leader, m, list)
+	}
+	for _, e := range expansions {
+		c.markHelped(c.helper.Node, e.Recipient)
+	}
+	c.recordDueTime(c.leader.Now())
+	return true
+}
+
+// abandonClaims ends the claims for which the helper has reported no outcome. If the helper has vanished, that counts
+// against the message, which may have crashed it.
+func (c *helperSession) abandonClaims(vanished bool) {
+	for _, held := range c.claims {
+		if held.awaitClaim() != nil {
+			continue
+		}
+		number := held.claim.Number
+		events := []event.Event{&event.Returned{Number: number, Recipients: held.recipients, Why: "node " + c.helper.Node + " did not finish the attempt"}}
+		if held.permitted {
+			events[0] = &event.InDoubt{Number: number, Recipients: held.recipients, By: c.helper, Term: c.leader.Term()}
+			c.o.Meters.Doubts.Add(c.o.Records, int64(len(held.recipients)))
+			c.span.SetAttributes(attribute.Bool("quorumta.in_doubt", true))
+		}
+		c.commit(c.job.ID, events)
+		if vanished {
+			c.commit(c.job.ID, c.leader.CrashEvents(c.job.ID, held.recipients, c.helper))
+		}
+	}
+}
+
+// commit commits events that cause no DSN, and logs any error.
+func (p *Pool) commit(id mail.MessageID, events []event.Event) {
+	if err := p.o.Queue.Resolve(p.o.Records, queue.Outcome{ID: id, Events: events}); err != nil {
+		p.o.Log.ErrorContext(p.o.Records, "failed to record the end of a delegated attempt; the shard leader will resolve it", "id", id, "error", err)
+	}
+}

@@ -1,4 +1,0 @@
-package strict
-
-// Lenient lets external tests assert which types implement lenient.
-type Lenient = lenient

@@ -1,0 +1,79 @@
+package netutil
+
+import (
+	"net"
+	"slices"
+	"strings"
+)
+
+// MERGED(hopname) interprets the keys of destinations and next hops.
+//
+// The key of a next hop is "HOSTS TRANSPORT TLS", or "accept TRANSPORT" for a transport without hosts. The key of a
+// destination begins with that of its next hop, and continues with settings such as the login and the source address.
+
+// hostlessPrefix is the first word in the key of a transport without hosts.
+const hostlessPrefix = "accept"
+
+// NextHopKey returns the key of a destination's next hop.
+func NextHopKey(key string) string {
+	count := 3
+	if strings.HasPrefix(key, hostlessPrefix+" ") {
+		count = 2
+	}
+	for i := range len(key) {
+		if key[i] != ' ' {
+			continue
+		}
+		count--
+		if count == 0 {
+			return key[:i]
+		}
+	}
+	return key
+}
+
+// NextHopHosts returns the hosts in a key as host:port, in order of preference.
+func NextHopHosts(key string) []string {
+	list, _, _ := strings.Cut(key, " ")
+	if list == hostlessPrefix {
+		return nil
+	}
+	hosts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == '|' })
+	for i := range hosts {
+		hosts[i] = strings.TrimSuffix(hosts[i], "/mx")
+	}
+	return hosts
+}
+
+// NextHopTransport returns the name of the transport in a key.
+func NextHopTransport(key string) string {
+	_, rest, _ := strings.Cut(key, " ")
+	name, _, _ := strings.Cut(rest, " ")
+	return name
+}
+
+// NextHopLabel returns the hosts in a key as the configuration lists them, or the whole key of a transport without hosts.
+func NextHopLabel(key string) string {
+	list, _, _ := strings.Cut(key, " ")
+	if list == hostlessPrefix {
+		return NextHopKey(key)
+	}
+	return list
+}
+
+// NextHopHasHost reports whether a key contains host, which may have a port.
+func NextHopHasHost(key, host string) bool {
+	return slices.ContainsFunc(NextHopHosts(key), func(h string) bool {
+		name, _, err := net.SplitHostPort(h)
+		return err == nil && (strings.EqualFold(name, strings.Trim(host, "[]")) || strings.EqualFold(h, host))
+	})
+}
+
+// NextHopMatches reports whether name selects the next hop of a key. It may be another key, a NextHopLabel, or a host with or
+// without its port.
+func NextHopMatches(key, name string) bool {
+	if strings.Contains(name, " ") {
+		return strings.EqualFold(NextHopKey(key), NextHopKey(name))
+	}
+	return strings.EqualFold(NextHopLabel(key), name) || NextHopHasHost(key, name)
+}

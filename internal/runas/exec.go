@@ -1,0 +1,67 @@
+package runas
+
+import (
+	"fmt"
+	"runtime"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Exec replaces this process with a program that runs permanently as the owner, with the capabilities in keep.
+// The program cannot gain privileges unless gain is set. Exec returns only on failure, and the process must
+// then exit, since it may have dropped some privileges.
+func (o Owner) Exec(program string, args, env []string, keep []uintptr, gain bool) error {
+	// Credentials are per thread, and the new program inherits those of the calling thread.
+	runtime.LockOSThread()
+	if err := o.switchPermanently(keep, gain); err != nil {
+		return fmt.Errorf("cannot switch to user %s: %w", o, err)
+	}
+	return fmt.Errorf("cannot execute %s as %s: %w", program, o, syscall.Exec(program, args, env))
+}
+
+// switchPermanently sets this thread's user and groups to the owner's, and prepares the capabilities in keep
+// for inheritance across exec.
+func (o Owner) switchPermanently(keep []uintptr, gain bool) error {
+	var sets [2]unix.CapUserData
+	for _, c := range keep {
+		bit := uint32(1) << (c % 32)
+		sets[c/32].Effective |= bit
+		sets[c/32].Permitted |= bit
+		sets[c/32].Inheritable |= bit
+	}
+	for c := uintptr(0); !gain; c++ {
+		if sets[min(c/32, 1)].Permitted&(1<<(c%32)) != 0 {
+			continue
+		}
+		if unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0) != nil {
+			break // no more capabilities, or not permitted to change the bounding set
+		}
+	}
+	if err := unix.Prctl(unix.PR_SET_KEEPCAPS, 1, 0, 0, 0); err != nil {
+		return err
+	}
+	if err := setGroups(o.groupIDs()); err != nil {
+		return err
+	}
+	// Set the user last, because that drops the permission to change groups.
+	if _, _, failed := unix.RawSyscall(unix.SYS_SETRESGID, uintptr(o.gid), uintptr(o.gid), uintptr(o.gid)); failed != 0 {
+		return failed
+	}
+	if _, _, failed := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(o.uid), uintptr(o.uid), uintptr(o.uid)); failed != 0 {
+		return failed
+	}
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	if err := unix.Capset(&header, &sets[0]); err != nil {
+		return err
+	}
+	for _, c := range keep {
+		if err := unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, c, 0, 0); err != nil {
+			return err
+		}
+	}
+	if gain {
+		return nil
+	}
+	return unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+}

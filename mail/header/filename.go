@@ -1,0 +1,27 @@
+package header
+
+import (
+	"strings"
+	"unicode"
+)
+
+// MERGED(filename) interprets file names as mail clients and file systems do. It is safe for concurrent use.
+
+// FileExtension returns the lowercase text after the last dot of a file name. It ignores invisible characters, and
+// the trailing characters that mail clients and file systems drop.
+func FileExtension(name string) string {
+	name = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) {
+			return -1
+		}
+		return r
+	}, name)
+	name = strings.TrimRight(name, `/\."'<>|*?:,;`)
+	name = name[strings.LastIndexAny(name, `/\`)+1:]
+	dot := strings.LastIndexByte(name, '.')
+	if dot < 0 {
+		return ""
+	}
+	x, _, _ := strings.Cut(name[dot+1:], ":") // an NTFS alternate data stream: "a.exe::$DATA"
+	return strings.ToLower(x)
+}

@@ -1,0 +1,84 @@
+package submission
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/mail"
+	"quorumta/mail/header"
+)
+
+// The private EHLO keyword with which a listener configures the sendmail command, and its parameters.
+const (
+	CommandKeyword  = "XSENDMAIL"
+	RemoveArguments = "REMOVEARGS"
+	FullName        = "FULLNAME"
+	OwnSender       = "OWNSENDER"
+)
+
+// Command configures how mail from local accounts is treated. The zero value changes nothing.
+type Command struct {
+	// RemoveArguments makes "sendmail -t" remove its arguments from the recipients.
+	RemoveArguments bool
+	// Trusted lists the accounts to which the remaining settings do not apply.
+	Trusted []string
+	// FullName puts the account's full name in a generated From field, regardless of the envelope sender.
+	FullName bool
+	// OwnSender replaces any sender but the null sender with the account's address.
+	OwnSender bool
+	// RemoveSender removes Sender fields. AddSender also adds one if the account is not the author.
+	RemoveSender, AddSender bool
+}
+
+// For returns the settings that apply to a local account. account is "" for other clients.
+func (c *Command) For(account string) Command {
+	switch {
+	case account == "":
+		return Command{}
+	case slices.Contains(c.Trusted, account):
+		return Command{RemoveArguments: c.RemoveArguments}
+	}
+	return *c
+}
+
+// Extension returns the EHLO line for the settings that the sendmail command applies, or "" if there are none.
+func (c Command) Extension() string {
+	var parameters string
+	if c.RemoveArguments {
+		parameters += " " + RemoveArguments
+	}
+	if c.FullName {
+		parameters += " " + FullName
+	}
+	if c.OwnSender {
+		parameters += " " + OwnSender
+	}
+	if parameters == "" {
+		return ""
+	}
+	return CommandKeyword + parameters
+}
+
+// Header removes and adds the Sender field in the completed header h, which it modifies. own is the account's
+// address. In a resent message, Resent-Sender takes its place.
+func (c Command) Header(h header.Header, own mail.Address) header.Header {
+	if !c.RemoveSender && !c.AddSender {
+		return h
+	}
+	prefix := ""
+	if h.Get("Resent-From") != "" {
+		prefix = "Resent-"
+	}
+	h = slices.DeleteFunc(h, func(f header.Field) bool { return f.Is(prefix + "Sender") })
+	if !c.AddSender {
+		return h
+	}
+	from := h.All(prefix + "From")
+	if len(from) == 1 {
+		value := from[0].Value()
+		if authors := header.Mailboxes(value); len(authors) == 1 && strings.EqualFold(authors[0].Address(value), own.String()) {
+			return h
+		}
+	}
+	return insertFields(h, prefix, []header.Field{header.NewField(prefix+"Sender", own.String())})
+}

@@ -1,0 +1,194 @@
+package exim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"quorumta/internal/lazyregexp"
+	"quorumta/migrate"
+)
+
+var (
+	// queryPrefix matches the start of a list item that is a database query.
+	queryPrefix = lazyregexp.New(`^(mysql|pgsql|sqlite|ldapm?)\s*;\s*`)
+	// selectColumns captures the column list of a SELECT statement.
+	selectColumns = lazyregexp.New(`(?is)^\s*select\s+(.*?)(\sfrom\s|$)`)
+	// innermost matches a parenthesized or quoted part of a query, in which commas do not separate columns.
+	innermost = lazyregexp.New(`\([^()]*\)|'[^']*'`)
+	// databaseServerPattern matches host/database/user/password, with an optional socket path in parentheses after the host.
+	databaseServerPattern = lazyregexp.New(`^([^/(]*)(?:\(([^)]*)\))?/([^/]*)/([^/]*)/(.*)$`)
+	// ldapQuery matches optional settings followed by an LDAP URL with host, base, attributes, scope and
+	// filter.
+	ldapQuery = lazyregexp.New(`(?s)^(.*?)(ldap[si]?)://([^/]*)/([^?]*)\?([^?]*)\?([^?]*)\?(.*)$`)
+	// ldapSetting matches a name=value setting before the URL.
+	ldapSetting = lazyregexp.New(`(\w+)=(?:"([^"]*)"|(\S*))`)
+)
+
+// isQuery reports whether the lookup type how takes a query instead of a key and a file.
+func isQuery(lookupType string) bool { return queryPrefix.MatchString(lookupType + ";") }
+
+// dbLookup is an SQL or LDAP query converted to a lookup and its key.
+type dbLookup struct {
+	table, key migrate.Expression
+	// multiColumn is set if the query returns several columns, of which a lookup returns only the first.
+	multiColumn bool
+}
+
+// compileQueryLookup converts ${lookup mysql{query}{yes}{no}} and the other query-style lookups.
+func (s scope) compileQueryLookup(n expansionNode) (migrate.Expression, error) {
+	q, err := s.addQueryLookup(n.LookupType, n.Arguments[0])
+	if err != nil {
+		return q.key, err
+	}
+	value := q.table.Call("get", q.key)
+	e, err := s.compileLookupBranches(n, 1, value, hasExactKey(q.table, q.key))
+	if err == nil && q.multiColumn && strings.Contains(e.Text, value.Text) {
+		err = errors.New("the query returns several columns, but a lookup can return only one")
+	}
+	return e, err
+}
+
+// addQueryLookup adds a lookup for the query t, whose lookup type is how.
+func (s scope) addQueryLookup(lookupType string, t expansionText) (q dbLookup, err error) {
+	text, key, err := s.parameterizeQuery(t, false)
+	if err != nil {
+		return q, err
+	}
+	var row migrate.Mapping
+	if strings.HasPrefix(lookupType, "ldap") {
+		row, q.multiColumn, err = s.ldapSettings(text)
+	} else {
+		row, q.multiColumn, err = s.sqlSettings(lookupType, text)
+	}
+	if err != nil {
+		return q, err
+	}
+	q.table, q.key = s.result.Lookup(lookupType, row), key
+	return q, nil
+}
+
+// parameterizeQuery returns the query t with placeholders instead of its variables, and the lookup key that
+// those variables form. flattened is set on the second pass, after the quote_* operators have been flattened,
+// which a query needs if it has both $local_part@$domain and @$domain.
+func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, key migrate.Expression, err error) {
+	parts := make([]migrate.Expression, len(t))
+	var values []string
+	byText := map[string]migrate.Expression{}
+	for i, n := range t {
+		if n.Kind == nodeOperator && strings.HasPrefix(n.Name, "quote_") { // bind parameters need no quoting
+			parts[i], err = s.compile(n.Arguments[0])
+		} else {
+			parts[i], err = s.compileNode(n)
+		}
+		if err != nil {
+			return "", key, err
+		}
+		if _, known := parts[i].Constant(); !known && !slices.Contains(values, parts[i].Text) {
+			values, byText[parts[i].Text] = append(values, parts[i].Text), parts[i]
+		}
+	}
+	placeholders := map[string]string{}
+	at := slices.IndexFunc(values, func(v string) bool { return strings.HasSuffix(strings.TrimSuffix(v, ".lowerAscii()"), ".domain") })
+	switch {
+	case len(values) > 1 && !flattened:
+		var flat expansionText
+		for _, n := range t {
+			if n.Kind == nodeOperator && strings.HasPrefix(n.Name, "quote_") {
+				flat = append(flat, n.Arguments[0]...)
+			} else {
+				flat = append(flat, n)
+			}
+		}
+		return s.parameterizeQuery(flat, true)
+	case len(values) == 1:
+		key, placeholders[values[0]] = byText[values[0]], migrate.PlaceholderKey
+	case len(values) == 2 && at >= 0:
+		placeholders[values[1-at]], placeholders[values[at]] = migrate.PlaceholderLocal, migrate.PlaceholderDomain
+		key = migrate.Concat(mergeAddresses([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
+	default:
+		return "", key, errors.New("the query cannot be converted: only queries with one variable, or with a local part and a domain, are supported")
+	}
+	var b strings.Builder
+	for _, part := range parts {
+		constant, _ := part.Constant()
+		b.WriteString(constant + placeholders[part.Text])
+	}
+	return strings.TrimSpace(b.String()), key, nil
+}
+
+// sqlSettings returns the lookup settings for an SQL query, and whether it selects several columns.
+func (s scope) sqlSettings(lookupType, query string) (row migrate.Mapping, wide bool, err error) {
+	d := migrate.Database{Driver: strings.Replace(lookupType, "pgsql", "postgres", 1)}
+	option := lookupType + "_servers"
+	if lookupType == "sqlite" {
+		option = "sqlite_dbfile"
+	}
+	o, _ := findOption(s.file.Main, option)
+	m := databaseServerPattern.FindStringSubmatch(append(splitList(o.Value, ':'), "")[0])
+	switch {
+	case lookupType == "sqlite" && strings.HasPrefix(query, "/"):
+		d.Name, query = cutField(query)
+	case lookupType == "sqlite" && o.Value != "":
+		d.Name = o.Value
+	case m == nil:
+		return nil, false, fmt.Errorf("%s does not specify a database", option)
+	default:
+		d.Host, d.Name, d.User, d.Password = cmp.Or(m[2], m[1], "localhost"), m[3], m[4], m[5]
+		if lookupType == "pgsql" { // the PostgreSQL driver expects the socket's directory
+			d.Host, _, _ = strings.Cut(d.Host, "/.s.PGSQL")
+		}
+	}
+	bare := query
+	for innermost.MatchString(bare) {
+		bare = innermost.ReplaceAllString(bare, " ")
+	}
+	columns := selectColumns.FindStringSubmatch(bare)
+	if columns == nil {
+		return nil, false, errors.New("only SELECT queries can be converted")
+	}
+	if row, err = d.Query(query); err == nil {
+		s.noteConverted(o, "the generated lookups query only the first of these databases")
+	}
+	return row, strings.ContainsAny(columns[1], ",*"), err
+}
+
+// ldapSettings returns the lookup settings for an LDAP query, and whether it requests several attributes.
+func (s scope) ldapSettings(query string) (row migrate.Mapping, wide bool, err error) {
+	m := ldapQuery.FindStringSubmatch(query)
+	if m == nil || strings.ContainsAny(m[1]+m[3], migrate.PlaceholderKey+migrate.PlaceholderLocal+migrate.PlaceholderDomain) {
+		return nil, false, errors.New("the LDAP query must be a URL with attributes, a scope and a filter, and its server and credentials must be constant")
+	}
+	base, err := url.PathUnescape(m[4])
+	filter, err2 := url.PathUnescape(m[7])
+	if err = cmp.Or(err, err2); err != nil {
+		return nil, false, fmt.Errorf("invalid LDAP URL: %w", err)
+	}
+	filter = strings.NewReplacer("%", "%%", migrate.PlaceholderKey, "%s", migrate.PlaceholderLocal, "%u", migrate.PlaceholderDomain, "%d").Replace(filter)
+	search := migrate.LDAPSearch{Base: base, Attributes: splitList(m[5], ','), Scope: cmp.Or(m[6], "base"), Filter: filter}
+	hosts := []string{m[3]}
+	if o, ok := findOption(s.file.Main, "ldap_default_servers"); ok && m[3] == "" {
+		hosts = splitList(o.Value, ':')
+		s.noteConverted(o, "the generated lookups query these servers")
+	}
+	for _, host := range hosts {
+		search.Servers = append(search.Servers, m[2]+"://"+cmp.Or(host, "localhost"))
+	}
+	if o, ok := findOption(s.file.Main, "ldap_start_tls"); ok && isTrue(o.Value) {
+		search.StartTLS = m[2] == "ldap"
+		s.noteConverted(o, "lookups[].ldap.starttls")
+	}
+	for _, setting := range ldapSetting.FindAllStringSubmatch(m[1], -1) {
+		switch strings.ToLower(setting[1]) {
+		case "user":
+			search.BindDN = setting[2] + setting[3]
+		case "pass":
+			search.Password = setting[2] + setting[3]
+		}
+	}
+	row, err = search.Settings()
+	return row, len(search.Attributes) > 1, err
+}

@@ -1,0 +1,465 @@
+package exim
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/lazyregexp"
+	"quorumta/migrate"
+)
+
+// listType is the type of the items in an Exim list.
+type listType int
+
+const (
+	domainList listType = iota
+	localPartListType
+	addressList
+	hostList
+)
+
+// listKeywords maps each list type to the keyword that defines a named list of that type.
+var listKeywords = map[listType]string{domainList: "domainlist", localPartListType: "localpartlist", addressList: "addresslist", hostList: "hostlist"}
+
+// cutSeparator removes a separator override such as "<;" from the start of a list, and returns the separator
+// and the rest. The default separator is a colon.
+func cutSeparator(t expansionText) (byte, expansionText) {
+	if len(t) == 0 || t[0].Kind != nodeLiteral {
+		return ':', t
+	}
+	rest := strings.TrimLeft(t[0].Text, " ")
+	if len(rest) < 2 || rest[0] != '<' || strings.IndexByte("!+*@^", rest[1]) >= 0 || isNameByte(rest[1]) {
+		return ':', t
+	}
+	first := expansionNode{Kind: nodeLiteral, Text: strings.TrimLeft(rest[2:], " ")}
+	if first.Text == "" {
+		return rest[1], t[1:]
+	}
+	return rest[1], append(expansionText{first}, t[1:]...)
+}
+
+// splitList splits a constant Exim list into its non-empty items. A doubled separator is a literal character.
+func splitList(s string, separator byte) []string {
+	const own = "\x00"
+	var list []string
+	for part := range strings.SplitSeq(strings.ReplaceAll(s, string([]byte{separator, separator}), own), string(separator)) {
+		if part = strings.TrimSpace(strings.ReplaceAll(part, own, string(separator))); part != "" {
+			list = append(list, part)
+		}
+	}
+	return list
+}
+
+// splitItems splits a parsed Exim list into its items, which may contain expansions, and also returns the
+// separator.
+func splitItems(t expansionText) (list []expansionText, separator byte) {
+	const own = "\x00"
+	separator, t = cutSeparator(t)
+	current := expansionText{}
+	end := func() {
+		if len(current) > 0 {
+			list = append(list, current)
+		}
+		current = nil
+	}
+	for _, n := range t {
+		if n.Kind != nodeLiteral {
+			current = append(current, n)
+			continue
+		}
+		parts := strings.Split(strings.ReplaceAll(n.Text, string([]byte{separator, separator}), own), string(separator))
+		for i, part := range parts {
+			if i > 0 {
+				end()
+			}
+			if part = strings.ReplaceAll(part, own, string(separator)); strings.TrimSpace(part) != "" {
+				current = append(current, expansionNode{Kind: nodeLiteral, Text: strings.TrimSpace(part)})
+			}
+		}
+	}
+	end()
+	return list, separator
+}
+
+// matchList returns a condition that subject is in the list t. The first matching item decides. If the last
+// item is negated, anything that matches no item is in the list.
+func (s scope) matchList(of listType, subject migrate.Expression, t expansionText) (migrate.Expression, error) {
+	return s.matchListAs(of, subject, t, "")
+}
+
+// matchListAs is like matchList, but stores the constant items under name, if it is not empty.
+func (s scope) matchListAs(of listType, subject migrate.Expression, t expansionText, name string) (migrate.Expression, error) {
+	t = s.inlineEnvironment(t)
+	if slices.ContainsFunc(t, func(n expansionNode) bool { return n.Kind == nodeIf }) {
+		if e, err := s.compile(t); err == nil { // Exim expands a list before it splits it
+			if text, known := e.Constant(); known {
+				t = literalText(text)
+			}
+		}
+	}
+	list, separator := splitItems(t)
+	null := migrate.Never()
+	if _, rest := cutSeparator(t); of == addressList && len(rest) > 0 && emptyItem(separator).MatchString(rest[0].Text) {
+		null = migrate.Relation(subject, "==", migrate.Text("")) // an empty item matches the null sender
+	}
+	is, err := s.matchItems(of, subject, s.inlineFiles(of, list), separator, name)
+	return migrate.Or(null, is), err
+}
+
+// emptyItem returns a pattern that matches a list with an empty item.
+func emptyItem(separator byte) *regexp.Regexp {
+	quoted := regexp.QuoteMeta(string(separator))
+	return regexp.MustCompile(`(^\s*|` + quoted + `\s+)` + quoted)
+}
+
+// literalText returns an expansion that consists of text.
+func literalText(text string) expansionText {
+	return expansionText{{Kind: nodeLiteral, Text: text}}
+}
+
+// inlineFiles replaces each file in a list with its items, if it has patterns, exclusions or other items that
+// nets and lists do not support.
+func (s scope) inlineFiles(of listType, list []expansionText) (all []expansionText) {
+	for _, m := range list {
+		text, _ := constantText(m)
+		path, negated := strings.CutPrefix(text, "!")
+		if path = strings.TrimSpace(path); strings.HasPrefix(path, "/") {
+			if items, plain := readListFile(of, path); !plain {
+				for _, item := range items {
+					if bare, not := strings.CutPrefix(item, "!"); negated {
+						item = map[bool]string{true: bare, false: "!" + bare}[not]
+					}
+					all = append(all, literalText(item))
+				}
+				s.result.Note(migrate.ReportEntry{File: path, Option: "list", Outcome: migrate.Partial, Reason: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
+				continue
+			}
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+// matchItems returns a condition that subject is in a list with the given items.
+func (s scope) matchItems(of listType, subject migrate.Expression, list []expansionText, separator byte, name string) (migrate.Expression, error) {
+	is := migrate.Never()
+	var constants []string
+	flush := func() {
+		if len(constants) > 0 {
+			is = migrate.Or(s.matchConstants(of, subject, constants, name), is)
+		}
+		constants = nil
+	}
+	for i := len(list) - 1; i >= 0; i-- {
+		m := list[i]
+		negated := false
+		if m[0].Kind == nodeLiteral {
+			if bare, ok := strings.CutPrefix(m[0].Text, "!"); ok {
+				negated = true
+				if m = m[1:]; strings.TrimSpace(bare) != "" || len(m) == 0 {
+					m = append(literalText(strings.TrimSpace(bare)), m...)
+				}
+			}
+		}
+		if fixed, ok := s.staticItem(of, m, separator, name != ""); ok && !negated {
+			if fixed == "" {
+				continue // the item expands to nothing
+			}
+			constants = append([]string{fixed}, constants...)
+			continue
+		}
+		flush()
+		matches, err := s.matchItem(of, subject, m)
+		if err != nil {
+			return matches, err
+		}
+		switch {
+		case !negated:
+			is = migrate.Or(matches, is)
+		case i == len(list)-1:
+			is = migrate.Not(matches)
+		default:
+			is = migrate.And(migrate.Not(matches), is)
+		}
+		if text, _ := constantText(m); of == hostList && needsName.MatchString(text) { // without a name, Exim abandons the list
+			is = migrate.And(migrate.Relation(migrate.Member("client.name"), "!=", migrate.Text("")), is)
+		}
+	}
+	flush()
+	return is, nil
+}
+
+// needsName matches the items of a host list that are compared with the client's host name.
+var needsName = lazyregexp.New(`^(\*.|\^|(partial\S*|lsearch\S*|n?wildlsearch|dbm|cdb)\s*;)`)
+
+// staticItem returns the text of a list item that can be stored in lists or nets: a plain literal, or a
+// template that depends only on environment variables.
+func (s scope) staticItem(of listType, m expansionText, separator byte, named bool) (string, bool) {
+	e, err := s.compile(m)
+	if err != nil {
+		return "", false
+	}
+	e, separator = unwrapSpaceSeparated(e, separator)
+	if !named && separator != ' ' && envVariable.MatchString(e.Text) {
+		return "", false // it is a single value, compared directly
+	}
+	if text, ok := e.Constant(); ok {
+		if text == "" {
+			return "", true
+		}
+		special := strings.HasPrefix(text, "/") || strings.ContainsAny(text, "+^@;") && of != addressList || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
+		if strings.Contains(text, "*") && (of != domainList || !plainItems[domainList].MatchString(text)) || of == hostList && !isNet(text) || of == addressList && !oneAddress.MatchString(text) {
+			return "", false
+		}
+		return maskNet(text), !special
+	}
+	if name := strings.TrimPrefix(e.Text, "env."); envVariable.MatchString(e.Text) && os.Getenv(name) == "" {
+		return "${env." + name + ":-}", true // as in Exim, the variable need not be set
+	}
+	return e.Template(), isStatic(e)
+}
+
+var (
+	// envVariable matches an expression that is a single environment variable.
+	envVariable = lazyregexp.New(`^env\.\w+$`)
+	// envReference matches a reference to an environment variable in a template.
+	envReference = lazyregexp.New(`\$\{env\.\w+\}`)
+	// oneAddress matches an address without wildcards.
+	oneAddress = lazyregexp.New(`^[^*@+^][^*@]*@[^*@]+$`)
+)
+
+// isNet reports whether text is an IP address or a CIDR prefix.
+func isNet(text string) bool {
+	if _, err := netip.ParseAddr(text); err == nil {
+		return true
+	}
+	_, err := netip.ParsePrefix(text)
+	return err == nil
+}
+
+// maskNet clears the host bits if text is a CIDR prefix. Exim ignores them, but nets rejects them.
+func maskNet(text string) string {
+	if net, err := netip.ParsePrefix(text); err == nil {
+		return net.Masked().String()
+	}
+	return text
+}
+
+// matchConstants returns a condition that subject is one of the static items in list, adding an entry to nets
+// or lists if needed.
+func (s scope) matchConstants(of listType, subject migrate.Expression, list []string, name string) migrate.Expression {
+	var value any = list
+	if joined := strings.Join(list, " "); strings.Contains(joined, "${") {
+		value = joined
+	}
+	if of == hostList {
+		if name == "" {
+			name = "hosts"
+		}
+		return migrate.Relation(typedValue(subject), "in", s.result.Net(name, value))
+	}
+	if name == "" && len(list) == 1 && !strings.ContainsAny(list[0], "*$") {
+		return migrate.Relation(subject, "==", migrate.Text(list[0]))
+	}
+	if name == "" {
+		name = map[listType]string{domainList: "domains", localPartListType: "local_parts", addressList: "addresses"}[of]
+	}
+	return migrate.Relation(subject, "in", s.result.List(name, value))
+}
+
+// matchItem returns a condition that subject matches the single list item m.
+func (s scope) matchItem(of listType, subject migrate.Expression, m expansionText) (migrate.Expression, error) {
+	if lookupType := queryPrefix.FindStringSubmatch(m[0].Text); lookupType != nil {
+		q, err := s.addQueryLookup(lookupType[1], append(expansionText{{Kind: nodeLiteral, Text: m[0].Text[len(lookupType[0]):]}}, m[1:]...))
+		if err != nil {
+			return q.key, err
+		}
+		s.recordLookupData(of, subject, func(otherwise migrate.Expression) migrate.Expression { return q.table.Call("get", q.key, otherwise) })
+		return hasExactKey(q.table, q.key), nil
+	}
+	e, err := s.compile(m)
+	if err != nil {
+		return e, err
+	}
+	text, ok := e.Constant()
+	if !ok && of != hostList && m[len(m)-1].Name == "lookup" { // the lookup returns a list
+		all := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
+		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", all)), nil
+	}
+	if !ok && (m[0].Kind == nodeLiteral && strings.ContainsAny(m[0].Text, "*^;/+") || slices.ContainsFunc(m, func(n expansionNode) bool { return n.Kind > nodeOperator && n.Name != "env" })) {
+		return e, errors.New("the list item cannot be converted because it depends on the message")
+	}
+	if !ok {
+		return migrate.Relation(subject, "==", e), nil
+	}
+	return s.matchText(of, subject, text)
+}
+
+// matchText returns a condition that subject matches a constant list item.
+func (s scope) matchText(of listType, subject migrate.Expression, text string) (migrate.Expression, error) {
+	kind, path, isTable := strings.Cut(text, ";")
+	if strings.HasPrefix(text, "/") { // a file of list items
+		kind, path, isTable = "file", text, true
+	}
+	switch {
+	case text == "*" && subject.Text == "sender.address": // only an empty item or a regular expression matches the null sender
+		return migrate.Relation(subject, "!=", migrate.Text("")), nil
+	case text == "*":
+		return migrate.Always(), nil
+	case text == "" && of == addressList:
+		return migrate.Relation(subject, "==", migrate.Text("")), nil
+	case text == "":
+		return migrate.Never(), nil
+	case of == hostList && isNet(text):
+		return migrate.Relation(typedValue(subject), "in", s.result.Net("hosts", []string{maskNet(text)})), nil
+	case strings.HasPrefix(text, "+"):
+		return s.matchNamedList(of, subject, text[1:])
+	case strings.HasPrefix(text, "^"):
+		pattern, err := goPattern("(?i)" + text)
+		return patternSubject(subject).Call("matches", migrate.Text(pattern)), err
+	case isTable && (!strings.Contains(kind, "@") || strings.HasSuffix(kind, "*@")):
+		return s.inTable(of, subject, strings.TrimSpace(kind), strings.TrimSpace(path))
+	case strings.HasPrefix(text, "@mx_") || strings.HasPrefix(text, "@@"):
+		return subject, fmt.Errorf("the list item %s cannot be converted", text)
+	case text == "@" && of == domainList:
+		return migrate.Relation(subject, "==", s.hostnameOption("primary_hostname")), nil
+	case of == addressList && strings.HasSuffix(subject.Text, ".address"):
+		return s.matchAddress(strings.TrimSuffix(subject.Text, ".address"), text)
+	case of == hostList && (text == "@" || text == "@[]" || text == "localhost"):
+		if text != "localhost" {
+			s.caveat(migrate.Partial, text+" matches only the loopback addresses; add the machine's other addresses to nets")
+		}
+		return migrate.Relation(typedValue(subject), "in", s.result.Net("machine", []string{"127.0.0.1", "::1"})), nil
+	case of == domainList || of == localPartListType:
+		if below, wildcard := strings.CutPrefix(text, "*"); wildcard {
+			return lowercaseExpr(subject).Call("endsWith", lowercaseExpr(migrate.Text(below))), nil
+		}
+		return migrate.Relation(subject, "==", migrate.Text(text)), nil
+	case of == hostList:
+		if below, wildcard := strings.CutPrefix(text, "*"); wildcard {
+			return migrate.Member("client.name").Call("endsWith", lowercaseExpr(migrate.Text(below))), nil
+		}
+		s.caveat(migrate.Stricter, text+" matches only clients with that verified reverse DNS name, whereas Exim looks up its addresses")
+		return migrate.Relation(migrate.Member("client.name"), "==", migrate.Text(text)), nil
+	}
+	return subject, fmt.Errorf("the list item %s cannot be converted", text)
+}
+
+// matchAddress returns a condition that the address variable matches a pattern such as "ann@corp.example",
+// "*-list@*.example" or a bare domain.
+func (s scope) matchAddress(variable, pattern string) (migrate.Expression, error) {
+	local, domain, whole := strings.Cut(pattern, "@")
+	if !whole {
+		local, domain = "*", pattern
+	}
+	is := migrate.Relation(migrate.Member(variable+".local"), "==", migrate.Text(local))
+	if suffix, wildcard := strings.CutPrefix(local, "*"); wildcard && suffix != "" {
+		is = lowercaseExpr(migrate.Member(variable+".local")).Call("endsWith", lowercaseExpr(migrate.Text(suffix)))
+	} else if wildcard {
+		is = migrate.Always()
+	}
+	domain, negated := strings.CutPrefix(domain, "!")
+	at, err := s.matchText(domainList, migrate.Member(variable+".domain"), domain)
+	if negated {
+		at = migrate.Not(at)
+	}
+	if is.IsAlways() && (negated || !plainItems[domainList].MatchString(domain)) { // the null sender has no domain to match
+		is = migrate.Relation(migrate.Member(variable+".address"), "!=", migrate.Text(""))
+	}
+	return migrate.And(is, at), err
+}
+
+// patternSubject returns the string that a regular expression is matched against: the client's host name for
+// client.ip, and otherwise subject itself.
+func patternSubject(subject migrate.Expression) migrate.Expression {
+	if subject.Text == "client.ip" {
+		return migrate.Member("client.name")
+	}
+	return subject
+}
+
+// inTable returns a condition that subject is a key in the file at path, for the lookup type how.
+func (s scope) inTable(of listType, subject migrate.Expression, lookupType, path string) (migrate.Expression, error) {
+	if of == hostList && (lookupType == "net-lsearch" || lookupType == "file") || lookupType == "net-iplsearch" {
+		if err := s.checkKeys(lookupType, path); err != nil {
+			return subject, err
+		}
+		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Mapping{}.With("file", path))), nil
+	}
+	if strings.HasPrefix(lookupType, "dsearch") {
+		return s.inDirectory(path, subject), nil
+	}
+	subject = patternSubject(subject)
+	if lookupType != "file" {
+		s.recordLookupData(of, subject, func(otherwise migrate.Expression) migrate.Expression {
+			table, method, err := s.addFileLookup(lookupType, path, subject)
+			if err != nil { // the same error is returned below
+				return otherwise
+			}
+			return table.Call(method, subject, otherwise)
+		})
+	}
+	if of == addressList && lookupType == "file" {
+		name := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt")
+		return migrate.Relation(typedValue(subject), "in", s.result.Lookup(name, migrate.Mapping{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
+	}
+	if lookupType == "file" {
+		return migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Mapping{}.With("file", path))), nil
+	}
+	table, method, err := s.addFileLookup(lookupType, path, subject)
+	if err != nil {
+		return table, err
+	}
+	if method == "get" {
+		return hasExactKey(table, subject), nil
+	}
+	return migrate.Relation(typedValue(subject), "in", table), nil
+}
+
+// recordLookupData records a lookup of the recipient's domain or local part, so that its result is available
+// as $domain_data or $local_part_data.
+func (s scope) recordLookupData(of listType, subject migrate.Expression, text func(otherwise migrate.Expression) migrate.Expression) {
+	name := map[string]string{"rcpt.domain": "domain_data", "rcpt.local": "local_part_data"}[subject.Text]
+	if name == "" || of > localPartListType || s.data == nil {
+		return
+	}
+	later := s.data[name] // lists are converted last item first
+	s.data[name] = func() migrate.Expression {
+		if later == nil {
+			return text(subject)
+		}
+		return text(later())
+	}
+}
+
+// matchNamedList returns a condition that subject is in the named list, as referenced by "+name".
+func (s scope) matchNamedList(of listType, subject migrate.Expression, name string) (migrate.Expression, error) {
+	for _, l := range s.file.Lists {
+		if l.Name != name || !strings.HasPrefix(l.Text, listKeywords[of]) {
+			continue
+		}
+		t, err := parseExpansion(l.Value)
+		if err != nil {
+			return migrate.Expression{}, err
+		}
+		if s.depth++; s.depth > maxDepth {
+			err = fmt.Errorf("%s %s refers to itself", listKeywords[of], name)
+		}
+		defer func() { s.depth-- }()
+		is := migrate.Never()
+		if err == nil {
+			is, err = s.matchListAs(of, subject, t, name)
+		}
+		if err != nil {
+			s.note(l, migrate.Omitted, err.Error())
+		}
+		s.noteConverted(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
+		return is, err
+	}
+	return migrate.Expression{}, fmt.Errorf("%s %s is not defined", listKeywords[of], name)
+}

@@ -1,0 +1,134 @@
+package postfix
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/migrate"
+)
+
+// ownerNotSender explains what happens to an alias that names the owner of a list.
+const ownerNotSender = "an owner- alias does not become the envelope sender of its list's mail, so bounces go to the original sender; see routers[].errors_to"
+
+// addAliasRouters adds a redirect router for each table in alias_maps, keyed by the local part.
+func (c *conversion) addAliasRouters(cond migrate.Expression) {
+	for _, spec := range splitList(c.main.value("alias_maps")) {
+		if c.isMissingDefaultAliases(spec) {
+			continue
+		}
+		spec = strings.TrimPrefix(spec, "proxy:")
+		kind, path, _ := strings.Cut(spec, ":")
+		r := migrate.Mapping{}
+		switch kind {
+		case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
+			path = c.resolve(path)
+			r = r.With("files", []string{path})
+		default:
+			t, err := c.convertTable(spec)
+			if err != nil {
+				c.note(c.main, "alias_maps", migrate.Rerouted, err.Error()+"; the aliases in that table are not expanded")
+				continue
+			}
+			r = r.With("data", t(exactKey("rcpt.local"), emptyString()).Text)
+			if isEnabled(c.main, "owner_request_special") && (c.mayMatch(spec, "owner-list") || strings.Contains(strings.ToLower(spec), "owner-") || drivers[kind] != "" || kind == "ldap") {
+				c.note(c.main, "alias_maps", migrate.Changed, spec+" may have an entry owner-NAME for an alias; "+ownerNotSender)
+			}
+		}
+		r = c.withAliasTransports(r.With("qualify_domain", c.main.value("myorigin")), path)
+		c.addRouter("aliases", cond, c.withSuffixes(migrate.Mapping{}.With("redirect", r), "\x00"))
+	}
+	c.noteConverted("alias_maps", "the router aliases")
+	c.noteConverted("owner_request_special", "owner- aliases are reported separately")
+}
+
+// withAliasTransports adds pipe and file transports to the redirect r if the alias file at path delivers to
+// commands or files.
+func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate.Mapping {
+	command, file, dir := false, false, false
+	for _, l := range c.readTable(path) {
+		name, items, _ := strings.Cut(l.text, ":")
+		if strings.HasPrefix(strings.ToLower(name), "owner-") && isEnabled(c.main, "owner_request_special") {
+			c.result.Note(migrate.ReportEntry{File: path, Line: l.line, Option: name, Outcome: migrate.Changed, Reason: ownerNotSender})
+		}
+		for item := range strings.SplitSeq(items, ",") {
+			item = strings.Trim(strings.TrimSpace(item), `"`)
+			command = command || strings.HasPrefix(item, "|")
+			isPath := strings.HasPrefix(item, "/") && item != "/dev/null"
+			dir = dir || isPath && strings.HasSuffix(item, "/")
+			file = file || isPath && !strings.HasSuffix(item, "/")
+		}
+	}
+	if command || file || dir {
+		c.result.Note(migrate.ReportEntry{File: path, Option: "aliases for commands or files", Outcome: migrate.Stricter, Reason: migrate.SandboxedReason})
+	}
+	if command {
+		c.addTransport(migrate.Mapping{}.With("name", "commands").With("pipe", migrate.Mapping{}.With("user", "nobody")))
+		r = r.With("pipe_transport", "commands")
+	}
+	if file || dir {
+		kind, settings := "mbox", migrate.Mapping{}.With("user", "nobody") // the default value of default_privs
+		if !file {
+			kind, settings = "maildir", migrate.Mapping{}
+		}
+		c.addTransport(migrate.Mapping{}.With("name", "files").With(kind, settings))
+		r = r.With("file_transport", "files")
+	}
+	if file && dir {
+		c.note(c.main, "alias_maps", migrate.Stricter, "the aliases deliver to both Maildirs and files; aliases whose path ends in / need a separate redirect router with a maildir transport")
+	}
+	return r
+}
+
+// aliasesNeedForwarding reports whether the routers must tell the results of local aliases from other recipients:
+// some may leave the machine, or a table would change those that stay.
+func (c *conversion) aliasesNeedForwarding() bool {
+	if c.rewritesRecipients || c.main.value("virtual_alias_maps") != "" || !slices.Contains(splitList(c.main.value("mydestination")), c.main.value("myorigin")) ||
+		slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("name") == "forward" }) {
+		return true
+	}
+	return slices.ContainsFunc(splitList(c.main.value("alias_maps")), func(spec string) bool {
+		kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
+		return !slices.Contains(indexedTableTypes, kind) || slices.ContainsFunc(c.readTable(c.resolve(path)), func(l logicalLine) bool {
+			return strings.Contains(l.text, "@") || strings.Contains(l.text, ":include:")
+		})
+	})
+}
+
+// separateForwarding rearranges the routers to treat the results of aliases as local(8) does. A local result is
+// delivered without canonical or virtual mapping. Any other is forwarded: it gets a Delivered-To header for the
+// first alias, and is then mapped and routed like new mail. local is the index of the first router for local
+// recipients, and remote that of the first one after them.
+func (c *conversion) separateForwarding(local, remote int) {
+	all, isLocal := c.result.Routers, c.isDeliveredLocally()
+	var first, nested []migrate.Mapping
+	for _, r := range all[local : local+c.aliasRouters] {
+		r = slices.Clone(r)
+		for i, k := range r {
+			if settings, is := k.Value.(migrate.Mapping); is && k.Name == "redirect" && c.rewritesRecipients {
+				r[i].Value = slices.Clip(settings).With("rewrite", "false")
+			}
+		}
+		r = slices.Clip(r.With("redirect_router", "forwarded"))
+		first = append(first, r)
+		nested = append(nested, append(migrate.Mapping{}.With("name", "nested_"+r.Get("name").(string)), r[1:]...))
+	}
+	leaves := migrate.Not(isLocal)
+	if t, err := c.convertTables(c.main.value("transport_maps")); err == nil && c.main.value("transport_maps") != "" {
+		leaves = migrate.Or(leaves, migrate.And(migrate.Not(t(c.transportKey(), emptyString()).Call("matches", migrate.Text("^:?$"))), migrate.Not(c.tableSelects("local"))))
+	}
+	if moved, err := c.inAnyTable(c.main.value("relocated_maps"), "rcpt"); err == nil {
+		leaves = migrate.Or(leaves, moved)
+	}
+	if slices.ContainsFunc(first, func(r migrate.Mapping) bool { return r.Get("name") == "forward" }) {
+		leaves = migrate.Or(leaves, migrate.Condition(forwardedToOtherUser))
+	}
+	forwarded := append(migrate.Mapping{}.With("name", "forwarded").Condition(leaves), redirectSettings(migrate.Member("rcpt.address"))...)
+	if c.prependsDeliveredTo("forward") {
+		forwarded = forwarded.With("headers_add", []string{migrate.Concat(migrate.Text("Delivered-To: "), firstAlias(slices.Concat(first, nested)).Call("lowerAscii")).Text})
+	}
+	c.result.Routers = slices.Concat(all[:local], first, migrate.Restrict(all[remote:], migrate.Not(isLocal)), []migrate.Mapping{forwarded}, nested, all[local+c.aliasRouters:remote])
+}
+
+// forwardedToOtherUser is the condition that a .forward file names the recipient, who is not the file's owner.
+const forwardedToOtherUser = `rcpt.history[0].router in ["forward", "nested_forward"] && ` +
+	`rcpt.history[0].address.lowerAscii().replaceMatches("[+@].*", "") != rcpt.history[1].address.lowerAscii().replaceMatches("[+@].*", "")`

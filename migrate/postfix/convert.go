@@ -1,0 +1,204 @@
+package postfix
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/migrate"
+)
+
+// Source specifies the input of a conversion.
+type Source struct {
+	// Main is the path of main.cf, and Master that of master.cf. Without Master there is one listener, on port
+	// 25.
+	Main, Master string
+	// Hostname is the machine's host name, used if main.cf does not set myhostname.
+	Hostname string
+	// Postconf is the path of postconf(1). If it is empty, only the built-in parser is used.
+	Postconf string
+	// OmitUnsupported omits restrictions and routing tables that cannot be converted, instead of deferring the mail
+	// that they apply to.
+	OmitUnsupported bool
+	// Programs is the socket for the sendmail command, or empty if the node has none.
+	Programs string
+	// CheckNextHop, unless nil, returns an error if routers cannot parse a next hop.
+	CheckNextHop func(text string) error
+}
+
+// conversion holds the state of one call to Convert.
+type conversion struct {
+	Source
+	main     *parameters
+	services []service
+	result   *migrate.Result
+	// reported holds the settings that already have a report line.
+	reported map[setting]bool
+	// tableLines caches the lines of table files by path.
+	tableLines map[string][]logicalLine
+	// relayGuarded caches the result of preventsRelaying for each service.
+	relayGuarded map[*parameters]bool
+	// routersOf lists the names of the routers for each SMTP transport of Postfix.
+	routersOf map[string][]string
+	// rewritesRecipients is set once a rewrite applies to the envelope recipients of inbound mail.
+	rewritesRecipients bool
+	// aliasRouters is the number of routers for local aliases and .forward files.
+	aliasRouters int
+	// filtered is set once a rule can send mail to a content filter.
+	filtered bool
+	// deliversVirtual is set if Postfix gives some mail to virtual(8).
+	deliversVirtual bool
+	// verifies is set once a rule uses address verification, and needsHop once a pipe command uses $nexthop.
+	verifies, needsHop bool
+}
+
+// newConversion reads the configuration files.
+func newConversion(s Source) (*conversion, error) {
+	main, services, parser, err := s.load()
+	if err != nil {
+		return nil, err
+	}
+	return &conversion{Source: s, main: main, services: services, result: &migrate.Result{Parser: parser}, reported: map[setting]bool{}, relayGuarded: map[*parameters]bool{}, routersOf: map[string][]string{}}, nil
+}
+
+// Convert reads a Postfix configuration and returns the equivalent configuration with its import report.
+func Convert(s Source) (*migrate.Result, error) {
+	c, err := newConversion(s)
+	if err != nil {
+		return nil, err
+	}
+	c.repairValues()
+	c.readOrigin()
+	c.convertGeneral()
+	c.convertListeners()
+	c.convertPolicy()
+	c.result.ListenForPrograms(s.Programs, c.main.value("myorigin"))
+	c.result.SetLocalSubmission(migrate.Key{Name: "sendmail", Value: migrate.Mapping{}.With("full_name", true)})
+	c.convertMilters()
+	c.convertContentChecks()
+	c.convertRateLimits()
+	c.result.AcceptPrograms(c.contentFilterSteps(c.serviceParameters("pickup"))...)
+	c.convertRewrites()
+	c.convertRouting()
+	c.convertTransportLimits()
+	c.addDeliveryHeaders()
+	c.convertRetries()
+	c.convertBounces()
+	c.reportPrivateSockets()
+	c.reportDefaults()
+	c.reportUnconverted()
+	return c.result, nil
+}
+
+// note adds the outcome for a parameter to the report. A parameter that is not set explicitly is reported only
+// if the outcome is not Taken.
+func (c *conversion) note(p *parameters, name string, outcome migrate.Outcome, reason string) {
+	s, ok := p.find(name)
+	if !ok {
+		if outcome == migrate.Converted {
+			return
+		}
+		s = setting{name: name, text: strings.TrimSpace(p.value(name) + " (default)"), file: c.Main}
+	}
+	c.reported[s] = true
+	c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " = " + s.text, Outcome: outcome, Reason: reason})
+}
+
+// noteDefault reports a parameter whose value is not converted. If that value is the default, the difference is a
+// general one; otherwise it has the given outcome.
+func (c *conversion) noteDefault(p *parameters, name string, outcome migrate.Outcome, reason string) {
+	if _, set := p.find(name); set && p.value(name) != p.expand(parameterDefaults[name], 0) {
+		c.note(p, name, outcome, reason)
+		return
+	}
+	c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+"it is the default of Postfix")
+	c.result.NoteGeneral(c.Main, name+" (default)", reason)
+}
+
+// noteConverted reports a main.cf parameter as fully converted.
+func (c *conversion) noteConverted(name, reason string) {
+	c.note(c.main, name, migrate.Converted, reason)
+}
+
+// isEnabled reports whether a boolean parameter is "yes".
+func isEnabled(p *parameters, name string) bool { return p.value(name) == "yes" }
+
+// readOrigin replaces a value of myorigin that names a file, as on Debian, with the file's first line.
+func (c *conversion) readOrigin() {
+	path := c.main.value("myorigin")
+	if !strings.HasPrefix(path, "/") {
+		return
+	}
+	s := c.main.set["myorigin"]
+	if lines := c.readTable(path); len(lines) > 0 {
+		c.noteConverted("myorigin", "the domain in this file, "+lines[0].text+", is used")
+		s.text = lines[0].text
+	} else {
+		c.note(c.main, "myorigin", migrate.Rerouted, "the file is missing or empty, so addresses without a domain get myhostname")
+		s.text = c.main.value("myhostname")
+	}
+	c.main.replace(s)
+	c.reported[s] = true
+}
+
+// convertGeneral converts the node-wide settings: host name, postmaster, TLS and limits.
+func (c *conversion) convertGeneral() {
+	m := c.main
+	origin := m.value("myorigin")
+	if slices.Contains(splitList(m.value("mydestination")), m.value("myhostname")) { // mail for postmaster@myhostname stays local
+		if !slices.Contains(splitList(m.value("mydestination")), origin) {
+			c.note(m, "myorigin", migrate.Rerouted, "mail for postmaster without a domain goes to the local postmaster instead of postmaster@"+origin+"; to send it there, set the postmaster key")
+		}
+		origin = m.value("myhostname")
+	}
+	r := migrate.Mapping{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+origin)
+	c.noteConverted("myhostname", "hostname")
+	c.noteConverted("mydomain", "its value is substituted wherever other parameters refer to it")
+	c.noteConverted("myorigin", "appended to addresses that have no domain")
+	if cert := m.value("smtpd_tls_cert_file"); cert != "" && cert != "none" {
+		key := m.value("smtpd_tls_key_file")
+		tls := migrate.Mapping{}.With("cert", c.resolve(cert)).With("key", c.resolve(key))
+		if ca := m.value("smtpd_tls_CAfile"); ca != "" && (isEnabled(m, "smtpd_tls_ask_ccert") || isEnabled(m, "smtpd_tls_req_ccert")) {
+			tls = tls.With("clients", c.resolve(ca))
+		}
+		r = r.With("tls", tls)
+		c.noteConverted("smtpd_tls_cert_file", "tls.cert")
+		c.noteConverted("smtpd_tls_key_file", "tls.key")
+		c.noteConverted("smtpd_tls_CAfile", "converted to tls.clients if client certificates are requested")
+		c.noteConverted("smtpd_tls_ask_ccert", "tls.clients")
+	} else if chain := splitList(m.value("smtpd_tls_chain_files")); len(chain) > 0 {
+		cert := chain[0]
+		if len(chain) > 1 && !slices.ContainsFunc(c.readTable(cert), func(l logicalLine) bool { return strings.Contains(l.text, "BEGIN CERTIFICATE") }) {
+			cert = chain[1]
+		}
+		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", chain[0]))
+		c.noteConverted("smtpd_tls_chain_files", "tls")
+		if len(chain) > 2 || len(chain) == 2 && cert == chain[0] {
+			c.note(m, "smtpd_tls_chain_files", migrate.Changed, "only the first key and its certificate file are used; see certificates")
+		}
+	}
+	limits := migrate.Mapping{}
+	if size := m.value("message_size_limit"); size == "0" {
+		limits = limits.With("message", "1TB")
+	} else if m.isValid("message_size_limit") {
+		limits = limits.With("message", size)
+	}
+	c.noteConverted("message_size_limit", "limits.message")
+	for _, l := range [][2]string{{"smtpd_recipient_limit", "recipients"}, {"smtpd_client_connection_count_limit", "per_client"}, {"hopcount_limit", "received"}} {
+		value := m.value(l[0])
+		n, err := strconv.Atoi(value)
+		if _, set := m.find(l[0]); !set || err != nil || n <= 0 { // reportUnconverted lists a value that is set
+			continue
+		}
+		if l[1] == "recipients" && n < minRecipients {
+			c.note(m, l[0], migrate.MorePermissive, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
+			n = minRecipients
+		}
+		limits = limits.With(l[1], strconv.Itoa(n))
+		c.noteConverted(l[0], "limits."+l[1])
+	}
+	c.result.Sections = r.With("limits", limits)
+}
+
+// minRecipients is the smallest allowed value of limits.recipients.
+const minRecipients = 100

@@ -1,0 +1,204 @@
+package postfix
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/migrate"
+)
+
+// listRun is a run of consecutive items in a domain or network list that are all negated or all positive.
+type listRun struct {
+	// not is set if the items are exceptions to the later ones.
+	not   bool
+	texts []string
+	files []string
+	// tables lists the lookup tables whose keys are members.
+	tables []string
+}
+
+// parseLists parses a domain or network list. The first run that matches determines the result.
+func (c *conversion) parseLists(value string) ([]listRun, error) {
+	var all []listRun
+	for _, word := range c.inlineListFiles(splitList(value), 0) {
+		bare, not := strings.CutPrefix(word, "!")
+		if len(all) == 0 || all[len(all)-1].not != not {
+			all = append(all, listRun{not: not})
+		}
+		l := &all[len(all)-1]
+		kind, name, isTable := strings.Cut(bare, ":")
+		switch {
+		case strings.HasPrefix(bare, "/"):
+			l.files = append(l.files, bare)
+		case strings.HasPrefix(bare, "[") || isNetwork(bare):
+			l.texts = append(l.texts, normalizeNetwork(bare))
+		case isTable && kind == "cidr" && !strings.HasPrefix(name, "{"):
+			l.files = append(l.files, c.resolve(name))
+		case isTable:
+			if _, err := c.convertTable(bare); err != nil {
+				return nil, err
+			}
+			l.tables = append(l.tables, bare)
+		case !slices.Contains(l.texts, bare):
+			l.texts = append(l.texts, bare)
+		}
+	}
+	return all, nil
+}
+
+// inlineListFiles replaces the name of each list file that a node could not read correctly with its items. A
+// node reads only the first word of a line, and no references to other files or tables.
+func (c *conversion) inlineListFiles(items []string, depth int) (all []string) {
+	const maxNesting = 5
+	for _, item := range items {
+		var inner []string
+		plain := true
+		if strings.HasPrefix(item, "/") && depth < maxNesting {
+			for _, l := range c.readTable(item) {
+				text, _, _ := strings.Cut(l.text, "#")
+				entries := splitList(text)
+				inner = append(inner, entries...)
+				plain = plain && len(entries) == 1 && !strings.ContainsAny(text[:1], "/!.") && (!strings.Contains(text, ":") || isNetwork(normalizeNetwork(entries[0])))
+			}
+		}
+		if plain {
+			all = append(all, item)
+			continue
+		}
+		c.result.Note(migrate.ReportEntry{File: item, Option: "list", Outcome: migrate.Partial, Reason: "its items are copied into the configuration, so later changes to the file have no effect"})
+		all = append(all, c.inlineListFiles(inner, depth+1)...)
+	}
+	return all
+}
+
+// firstMatch returns a condition that the first run for which has is true is not a negated one.
+func firstMatch(all []listRun, has func(listRun) migrate.Expression) migrate.Expression {
+	is := migrate.Never()
+	for _, l := range slices.Backward(all) {
+		if l.not {
+			is = migrate.And(migrate.Not(has(l)), is)
+		} else {
+			is = migrate.Or(has(l), is)
+		}
+	}
+	return is
+}
+
+// inMyNetworks returns a condition that the client is in mynetworks.
+func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
+	if _, set := p.find("mynetworks"); !set && c.main.parsed != nil {
+		c.note(p, "mynetworks", migrate.MorePermissive, "Postfix derives these networks from the interfaces of this machine; check that nets.mynetworks is right for the nodes")
+	} else if !set {
+		c.note(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
+	}
+	all, err := c.parseLists(p.value("mynetworks"))
+	if err != nil {
+		c.note(p, "mynetworks", migrate.Stricter, err.Error()+"; permit_mynetworks matches no clients until you define nets.mynetworks")
+		return migrate.Never()
+	}
+	if len(all) == 0 {
+		c.note(p, "mynetworks", migrate.Converted, "the list is empty, so no client may relay based on its IP address")
+	}
+	is := firstMatch(all, func(l listRun) migrate.Expression { return c.clientInList(l, "mynetworks", "mynetworks") })
+	c.note(p, "mynetworks", migrate.Converted, "a client is trusted if "+is.Text)
+	return is
+}
+
+// netName adds a network set, or reuses an identical one, and returns its name.
+func (c *conversion) netName(preferred string, nets ...string) string {
+	return strings.TrimPrefix(c.result.Net(preferred, append([]string{}, nets...)).Text, "nets.")
+}
+
+// domainInParameter returns a condition that the domain subject is listed in the named parameter.
+func (c *conversion) domainInParameter(p *parameters, name, subject string) migrate.Expression {
+	all, err := c.parseLists(p.value(name))
+	if err != nil {
+		c.note(p, name, migrate.Stricter, err.Error()+"; mail for these domains is rejected until you add them to lists")
+		return migrate.Never()
+	}
+	if len(all) == 0 {
+		c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+"no domains are listed")
+	}
+	c.note(p, name, migrate.Converted, "mail for these domains is accepted from any client")
+	above := ""
+	if name == "relay_domains" { // the other lists do not match subdomains
+		above = c.parentDomainForm(name)
+	}
+	return firstMatch(all, func(l listRun) migrate.Expression { return c.domainInList(l, name, subject, above) })
+}
+
+// domainInList returns a condition that the domain subject is in l. above is the key form for parent domains,
+// or "" for exact matches only.
+func (c *conversion) domainInList(l listRun, name, subject, above string) migrate.Expression {
+	of := migrate.Member(subject)
+	is := migrate.Never()
+	texts := slices.DeleteFunc(slices.Clone(l.texts), func(text string) bool { // these match nothing in Postfix
+		return strings.HasPrefix(text, "*") || strings.HasPrefix(text, ".") && above != ".parents"
+	})
+	if above == "parents" {
+		for _, text := range texts {
+			texts = append(texts, "*."+text)
+		}
+	}
+	if len(texts) > 0 {
+		is = migrate.Relation(of, "in", c.result.List(name, texts))
+	}
+	k := exactKey(subject)
+	if above != "" {
+		k.exact, k.forms = false, []string{"domain", above}
+	}
+	for _, file := range l.files {
+		if above == "parents" {
+			is = migrate.Or(is, migrate.Relation(of, "in", c.result.Lookup(name, migrate.Mapping{}.With("file", file).With("find", k.forms))))
+			continue
+		}
+		is = migrate.Or(is, migrate.Relation(of, "in", c.result.List(name, migrate.Mapping{}.With("file", file))))
+	}
+	for _, spec := range l.tables {
+		if t, err := c.convertTable(spec); err == nil {
+			is = migrate.Or(is, isFound(t(k, emptyString())))
+		}
+	}
+	return is
+}
+
+// isFound returns a condition that a lookup result is not empty.
+func isFound(result migrate.Expression) migrate.Expression {
+	return migrate.Relation(result, "!=", emptyString())
+}
+
+// inAcceptedDomains returns a condition that the recipient is in a local, virtual or relay domain, for which
+// any client may send mail.
+func (c *conversion) inAcceptedDomains(p *parameters) migrate.Expression {
+	is := migrate.Never()
+	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains", "relay_domains"} {
+		is = migrate.Or(is, c.domainInParameter(p, name, "rcpt.domain"))
+	}
+	return is
+}
+
+// isFinalDestination returns a condition that the domain subject is a local or virtual domain.
+func (c *conversion) isFinalDestination(p *parameters, subject string) migrate.Expression {
+	is := migrate.Never()
+	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains"} {
+		is = migrate.Or(is, c.domainInParameter(p, name, subject))
+	}
+	return is
+}
+
+// senderInOwnDomains returns a condition that the sender is in a local, virtual or relay domain.
+func (c *conversion) senderInOwnDomains(p *parameters) migrate.Expression {
+	return migrate.Or(c.isFinalDestination(p, "sender.domain"), c.domainInParameter(p, "relay_domains", "sender.domain"))
+}
+
+// onListeners returns a condition that the client is connected to one of the named listeners.
+func onListeners(listeners []string) migrate.Expression {
+	if len(listeners) == 1 {
+		return migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(listeners[0]))
+	}
+	names := make([]migrate.Expression, len(listeners))
+	for i, name := range listeners {
+		names[i] = migrate.Text(name)
+	}
+	return migrate.Relation(migrate.Member("client.listener"), "in", migrate.List(names...))
+}

@@ -1,0 +1,71 @@
+package postfix
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/migrate"
+)
+
+// timeValue returns a time parameter with its unit, or its default if it is invalid.
+func (c *conversion) timeValue(name string) string {
+	text := strings.TrimSpace(c.main.value(name))
+	if !c.main.isValid(name) {
+		text = parameterDefaults[name]
+	}
+	if numberPattern.MatchString(text) {
+		text += parameterDefaults[name][len(parameterDefaults[name])-1:]
+	}
+	return text
+}
+
+// convertRetries converts the backoff times and queue lifetimes.
+func (c *conversion) convertRetries() {
+	for _, name := range []string{"minimal_backoff_time", "maximal_backoff_time", "maximal_queue_lifetime", "bounce_queue_lifetime"} {
+		c.noteConverted(name, "retry")
+	}
+	first, longest, lifetime := c.timeValue("minimal_backoff_time"), c.timeValue("maximal_backoff_time"), c.timeValue("maximal_queue_lifetime")
+	rows := []migrate.Mapping{}
+	if reports := c.timeValue("bounce_queue_lifetime"); reports != lifetime {
+		rows = append(rows, migrate.Mapping{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", retrySteps(first, longest, reports)))
+	}
+	rows = append(rows, migrate.Mapping{}.With("name", "default").With("steps", retrySteps(first, longest, lifetime)))
+	c.result.Sections = c.result.Sections.With("retry", rows)
+}
+
+// convertBounces converts the settings for bounces, delay warnings and notices to the postmaster.
+func (c *conversion) convertBounces() {
+	m, warnings := c.main, []string{}
+	if warn := c.timeValue("delay_warning_time"); strings.Trim(warn, "0smhdw") != "" {
+		warnings = append(warnings, warn)
+	}
+	c.noteConverted("delay_warning_time", "dsn.warn_after")
+	dsn := migrate.Mapping{{Name: "warn_after", Value: warnings}}.With("return", "full")
+	if len(warnings) > 0 { // Postfix also warns the senders of bulk mail
+		dsn = dsn.With("warn_if", migrate.Always().Text)
+	}
+	if c.isSet("bounce_size_limit") && m.isValid("bounce_size_limit") && m.value("bounce_size_limit") != "0" {
+		dsn = dsn.With("max_body", m.value("bounce_size_limit"))
+		c.noteConverted("bounce_size_limit", "dsn.max_body")
+	}
+	classes := splitList(strings.ToLower(m.value("notify_classes")))
+	if !slices.Contains(classes, "2bounce") && !slices.Contains(classes, "bounce") {
+		dsn = dsn.With("double_bounce", "discard")
+	}
+	if slices.ContainsFunc(classes, func(class string) bool {
+		return !slices.Contains([]string{"2bounce", "resource", "software", "data"}, class)
+	}) {
+		c.note(m, "notify_classes", migrate.Rerouted, "the postmaster gets only undeliverable bounces, and no other notices; see dsn.copy_to and the alerts")
+	}
+	c.noteConverted("notify_classes", "converted to dsn.double_bounce; failures of the server itself raise alerts")
+	c.result.Sections = c.result.Sections.With("dsn", dsn.With("return_edited", true))
+}
+
+// retrySteps returns a schedule that retries at the interval first until longest has elapsed, and then at the
+// interval longest until life has elapsed.
+func retrySteps(first, longest, lifetime string) []string {
+	if first == longest || lifetime == "0d" {
+		return []string{"F " + lifetime + " " + first}
+	}
+	return []string{"F " + longest + " " + first, "F " + lifetime + " " + longest}
+}

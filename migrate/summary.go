@@ -1,0 +1,108 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/internal/lazyregexp"
+	"quorumta/mail"
+)
+
+// BuiltInParser is the value of Result.Parser if the old program did not parse its own files.
+const BuiltInParser = "the built-in parser"
+
+// CheckResult is the result of running "quorumta check" on the generated configuration.
+type CheckResult struct {
+	Passed bool
+	// Output holds the errors and warnings, one per line.
+	Output []string
+}
+
+// isDecision reports whether l needs a decision.
+func isDecision(l ReportEntry) bool { return l.Outcome.IsDecision() }
+
+// isMinor reports whether l is about a setting that was not fully converted, but does not affect mail.
+func isMinor(l ReportEntry) bool { return l.Outcome != Converted && !isDecision(l) && !l.General }
+
+// opening returns the entries that precede the report: the verdict, the parser and the result of the check.
+// The verdict has the most urgent outcome in the report.
+func (r *Result) opening(check CheckResult) Report {
+	lines := r.Report.Sorted()
+	decisions, minor := len(lines.matching(isDecision)), len(lines.matching(isMinor))
+	verdict := ReportEntry{Option: "Verdict", Outcome: Converted, Reason: "ready; every setting was converted, and only the differences in every import remain"}
+	checked := ReportEntry{Option: "Check", Outcome: Converted, Reason: "passed"}
+	switch {
+	case decisions > 0:
+		verdict.Outcome, verdict.Reason = lines[0].Outcome, fmt.Sprintf("not ready; decisions to make before you switch: %d", decisions)
+	case minor > 0:
+		verdict.Outcome, verdict.Reason = Partial, fmt.Sprintf("ready, with differences to review: %d", minor)
+	}
+	if !check.Passed {
+		verdict.Outcome, verdict.Reason = Stricter, fmt.Sprintf("not ready; fix the errors of quorumta check. Other decisions to make before you switch: %d", decisions)
+		checked.Outcome, checked.Reason = Stricter, "failed"
+	}
+	checked.Reason = strings.Join(append([]string{checked.Reason}, check.Output...), "\n")
+	return Report{verdict, {Option: "Parser", Outcome: Converted, Reason: cmp.Or(r.Parser, BuiltInParser)}, checked}
+}
+
+// FullReport returns the verdict, the parser and the result of the check as entries without a file, followed
+// by the sorted report.
+func (r *Result) FullReport(check CheckResult) Report {
+	return append(r.opening(check), r.Report.Sorted()...)
+}
+
+// PrintReport writes the full report as text, with the decisions first.
+func (r *Result) PrintReport(w io.Writer, check CheckResult) error {
+	var b strings.Builder
+	for _, l := range r.opening(check) {
+		lines := strings.Split(l.Reason, "\n")
+		for i := range lines {
+			lines[i] = mail.Printable(shortenMiddle(lines[i], maxOptionBytes+maxReasonBytes))
+		}
+		fmt.Fprintf(&b, "%s: %s\n", l.Option, strings.Join(lines, "\n  "))
+	}
+	lines := r.Report.Sorted()
+	for _, section := range []struct {
+		title string
+		has   func(ReportEntry) bool
+	}{
+		{"Decisions", isDecision}, {"Converted", func(l ReportEntry) bool { return l.Outcome == Converted }},
+		{"Other differences", isMinor}, {"Differences in every import", func(l ReportEntry) bool { return l.General }},
+	} {
+		title := "\n" + section.title + ":\n"
+		for _, l := range lines.matching(section.has) {
+			b.WriteString(title + l.String() + "\n")
+			title = ""
+		}
+	}
+	_, err := io.WriteString(w, b.String()+"\n"+lines.summary()+"\n")
+	return err
+}
+
+// tableWarning matches a message of check about a line of a file, and captures the file, line and message.
+var tableWarning = lazyregexp.New(`^([^:]+):(\d+)(?::\d+)?: (.*)$`)
+
+// NoteTableWarnings adds the warnings of check about table entries to the report. Those in unusable are decisions.
+// name is what the warnings call the configuration itself.
+func (r *Result) NoteTableWarnings(check CheckResult, unusable []string, name string) {
+	decisions := map[string]bool{}
+	for _, text := range unusable {
+		decisions[text] = true
+	}
+	for _, text := range slices.Concat(unusable, check.Output) {
+		m := tableWarning.FindStringSubmatch(text)
+		if m == nil || m[1] == name && !decisions[text] {
+			continue
+		}
+		l := ReportEntry{File: m[1], Option: "entry of " + filepath.Base(m[1]), Outcome: Partial, Reason: m[3]}
+		if l.Line, _ = strconv.Atoi(m[2]); decisions[text] {
+			l.Outcome, l.Reason = Rerouted, l.Reason+"; mail that the entry matched may be accepted, rejected or routed differently"
+		}
+		r.Note(l)
+	}
+}

@@ -1,0 +1,182 @@
+package certs
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/config/value"
+)
+
+// Listeners holds all certificates that listeners may present.
+type Listeners struct {
+	all []*Certificate
+	// issued manages the ACME certificates. It may be nil.
+	issued *ACMEManager
+	// named maps configured names to certificates. "" is the one in the tls section.
+	named map[string]*Certificate
+	// clients holds the CAs for client certificates. If it is nil, none are requested.
+	clients *clientCAs
+	// rsa backs up the certificate in the tls section.
+	rsa *rsaFallback
+}
+
+// LoadListeners loads the listener certificates of f. issued supplies the ACME certificates and may be nil.
+func LoadListeners(f *config.File, issued *ACMEManager, log *slog.Logger) (c Listeners, err error) {
+	c.named = map[string]*Certificate{}
+	c.rsa = &rsaFallback{dir: f.Data, log: log}
+	list := f.Certificates
+	if f.TLS.Cert != "" {
+		list = append([]config.Certificate{{Cert: f.TLS.Cert, Key: f.TLS.Key}}, list...)
+	}
+	for _, x := range list {
+		read, err := Load(x.Cert, x.Key, log)
+		if err != nil {
+			return c, err
+		}
+		c.named[x.Name] = read
+		c.all = append(c.all, read)
+	}
+	c.issued = issued
+	c = c.WithIssued(f.ACME)
+	if f.TLS.Clients != "" {
+		c.clients, err = newClientCAs(f.TLS.Clients, log)
+	}
+	return c, err
+}
+
+// Follow makes each loaded certificate that list names read the files that list has for it. A push moves these files
+// between the node's directory and the stored versions. Follow reports whether ls now matches list; adding, removing or
+// reordering certificates needs a restart.
+func (ls Listeners) Follow(list []config.Certificate) (matches bool) {
+	var followed []*Certificate
+	if first := ls.named[""]; first != nil {
+		followed = append(followed, first)
+	}
+	matches = true
+	for _, x := range list {
+		loaded := ls.named[x.Name]
+		followed = append(followed, loaded)
+		if !slices.Contains(ls.all, loaded) {
+			continue
+		}
+		if err := loaded.switchFiles(x.Cert, x.Key); err != nil {
+			loaded.log.Error("failed to reload certificate; still using the previous one", "file", x.Cert, "error", err)
+			matches = false
+		}
+	}
+	return matches && slices.Equal(followed, ls.all)
+}
+
+// WithIssued returns a copy of ls that also has the ACME certificates in section, which may be nil.
+func (ls Listeners) WithIssued(section *value.ACME) Listeners {
+	if section == nil || ls.issued == nil {
+		return ls
+	}
+	ls.named = maps.Clone(ls.named)
+	for _, x := range section.Certificates {
+		ls.named[x.Name] = &Certificate{issued: func() *tls.Certificate { return ls.issued.Get(x.Name) }}
+	}
+	return ls
+}
+
+// Listener returns the TLS configuration of l, or nil if it has no certificate. A client certificate may be
+// requested, but never causes a rejection.
+func (ls Listeners) Listener(l *value.Listener) *tls.Config {
+	presented := ls.Server(l.Certificate)
+	if presented == nil {
+		return nil
+	}
+	floor := config.ListenerTLSMinimum(l)
+	presented.MinVersion, presented.CipherSuites = cmp.Or(floor.Version(), presented.MinVersion), floor.Suites()
+	if ls.clients != nil {
+		presented.ClientAuth, presented.ClientCAs = tls.RequestClientCert, ls.clients.current()
+	}
+	return presented
+}
+
+// Clients returns the current CAs for client certificates, or nil if none are configured.
+func (ls Listeners) Clients() *x509.CertPool {
+	if ls.clients == nil {
+		return nil
+	}
+	return ls.clients.current()
+}
+
+// Server returns a TLS configuration that presents the named certificate, or nil if there is none. If a client
+// requests a name (SNI) that this certificate lacks, it gets the first one that has it. Mail servers request
+// the MX host name, if any, and most verify nothing. A client that cannot use a certificate's key type gets
+// another certificate, so an RSA one can back up an ECDSA one.
+func (ls Listeners) Server(name string) *tls.Config {
+	own := ls.named[name]
+	if own == nil {
+		return nil
+	}
+	config := own.serverConfig()
+	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		return ls.choose(own.Get(), hello), nil
+	}
+	return config
+}
+
+// choose returns the certificate for a client. Among the certificates that it can use, the first one for the
+// requested name is best, then own, then one for the same host as own. Any other still beats a failed handshake.
+func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tls.Certificate {
+	if own == nil {
+		return nil
+	}
+	anyName := *hello
+	anyName.ServerName = ""
+	usable := func(p *tls.Certificate) bool { return p != nil && anyName.SupportsCertificate(p) == nil }
+	if (hello.ServerName == "" || own.Leaf.VerifyHostname(hello.ServerName) == nil) && usable(own) {
+		return own
+	}
+	candidates := []*tls.Certificate{own}
+	for _, other := range ls.all {
+		candidates = append(candidates, other.Get())
+	}
+	if ls.issued != nil && hello.ServerName != "" {
+		candidates = append(candidates, ls.issued.For(hello.ServerName))
+	}
+	candidates = slices.DeleteFunc(candidates, func(p *tls.Certificate) bool { return !usable(p) })
+	for _, name := range append([]string{hello.ServerName}, own.Leaf.DNSNames...) {
+		for _, p := range candidates {
+			if p.Leaf.VerifyHostname(name) == nil {
+				return p
+			}
+		}
+	}
+	if len(candidates) > 0 {
+		return candidates[0]
+	}
+	// A check of DNS records has no connection. No DANE or MTA-STS policy is expected to cover the last resort.
+	if first := ls.named[""]; first != nil && hello.Conn != nil {
+		if pair := ls.rsa.get(first.Get().Leaf); usable(pair) {
+			return pair
+		}
+	}
+	return own
+}
+
+// List returns the expiry time of each certificate, by file or configured name.
+func (ls Listeners) List() (all []api.Certificate) {
+	for _, one := range ls.all {
+		leaf := one.Get().Leaf
+		path, _ := one.files()
+		name := filepath.Base(path)
+		if slices.ContainsFunc(all, func(c api.Certificate) bool { return c.Name == name }) {
+			name = path // certificates with the same name would share one alert
+		}
+		all = append(all, api.Certificate{Name: name, Issued: api.Time{Time: leaf.NotBefore}, Expires: api.Time{Time: leaf.NotAfter}})
+	}
+	if ls.issued != nil {
+		all = append(all, ls.issued.List()...)
+	}
+	return all
+}

@@ -1,0 +1,503 @@
+// Package certs obtains listener certificates from an ACME CA (RFC 8555) and shares them among all nodes.
+//
+// One node, normally the leader of the control group, orders and renews them. Every node serves the challenges,
+// so a name may point to any of them, unless the challenges are published in the DNS. Certificates and keys are stored as items of the cluster map, with a copy on each
+// node's disk. Until one is issued, or if renewal fails, mail continues with the existing or a self-signed
+// certificate.
+package certs
+
+import (
+	"context"
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/admin/api"
+	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/config/value"
+	"quorumta/internal/encryption"
+	"quorumta/internal/tlsutil"
+	"quorumta/node/pki"
+)
+
+const (
+	// Item names of the account key and, as a prefix, of the certificates.
+	accountItem     = "acme/account"
+	certificateItem = "acme/certificate/"
+	// acmeCheckInterval is how often certificates are checked. Failed orders back off exponentially from
+	// minBackoff to maxBackoff, because CAs enforce rate limits.
+	acmeCheckInterval = time.Minute
+	minBackoff        = 2 * time.Minute
+	maxBackoff        = 12 * time.Hour
+	// minFetchRetry is the first pause after a failure to fetch a certificate from the cluster. It doubles up to
+	// acmeCheckInterval.
+	minFetchRetry = time.Second
+)
+
+// ACMEOptions configures a ACMEManager. All fields are required, except that only acme.dns.command needs Start.
+type ACMEOptions struct {
+	Node *cluster.Node
+	// Data is the data directory.
+	Data string
+	// Listen holds this node's challenge ports.
+	Listen value.Challenges
+	Log    *slog.Logger
+	// Orders counts orders, by result.
+	Orders metric.Int64Counter
+	// Commands starts the command that publishes DNS challenges. It is required if there is one.
+	Commands *Commands
+}
+
+// Commands says how commands are run.
+type Commands struct {
+	// Start starts a command in its own session and with minimal privileges.
+	Start func(*exec.Cmd) error
+}
+
+// ACMEManager manages the ACME certificates. It is safe for concurrent use.
+type ACMEManager struct {
+	o         ACMEOptions
+	responder challengeResponder
+	wake      chan struct{} // wakes Run after a configuration change
+	// unfinished holds the orders to resume, by certificate name. It belongs to Run.
+	unfinished map[string]*unfinishedOrder
+
+	mu         sync.Mutex // guards the rest
+	wanted     *value.ACME
+	held       map[string]*certState // by name
+	restricted bool                  // this node is a witness that gets no certificates
+	notReady   error                 // why the cluster cannot store certificates yet
+}
+
+// unfinishedOrder is an order that the CA is still working on.
+type unfinishedOrder struct {
+	order
+	// wanted holds the settings with which it was placed, and number is the item that it is to replace.
+	wanted *value.ACME
+	number uint64
+}
+
+// certState holds a certificate, or its temporary substitute, and the state of its orders.
+type certState struct {
+	pair *tls.Certificate
+	// substitute is set while pair is self-signed.
+	substitute bool
+	// number is the item that it came from, names the names that it was ordered for, and directory its CA, or ""
+	// if an older version stored it.
+	number           uint64
+	names, directory string
+	advice           renewalInfo
+	// copyKey is the key with which the copy on disk is encrypted, or 0.
+	copyKey encryption.KeyID
+	// failed is the last order error on this node, tries the number of failures, and next the earliest retry.
+	// The CA at blockedBy forbids retries before blockedUntil, even after a configuration change.
+	failed             error
+	tries              int
+	next, blockedUntil time.Time
+	blockedBy          string
+	// renewed is when this node last obtained a certificate, and advised when it did so with advice from the CA.
+	renewed, advised time.Time
+}
+
+// cancelBackoff allows the next order at once, unless the CA at directory has requested a delay.
+func (h *certState) cancelBackoff(directory string) {
+	h.next = time.Time{}
+	if h.blockedBy == directory {
+		h.next = h.blockedUntil
+	}
+}
+
+// NewACMEManager returns a ACMEManager for the certificates in wanted, which may be nil.
+func NewACMEManager(o ACMEOptions, wanted *value.ACME) (*ACMEManager, error) {
+	k := &ACMEManager{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}, unfinished: map[string]*unfinishedOrder{}}
+	methodChallenge.Handle(o.Node, func(_ context.Context, c challenge) (struct{}, error) {
+		k.responder.add(c, time.Now())
+		return struct{}{}, nil
+	})
+	return k, k.Want(wanted)
+}
+
+// Want replaces the set of certificates to maintain.
+func (k *ACMEManager) Want(wanted *value.ACME) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if wanted != nil {
+		for _, x := range wanted.Certificates {
+			if h := k.held[x.Name]; h != nil {
+				h.advice.next = time.Time{}
+				h.cancelBackoff(wanted.Directory)
+				continue
+			}
+			h, err := k.initialState(x)
+			if err != nil {
+				return err
+			}
+			k.held[x.Name] = h
+		}
+	}
+	k.wanted = wanted
+	select {
+	case k.wake <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// initialState returns the copy on disk, or else a self-signed certificate.
+func (k *ACMEManager) initialState(x value.Issued) (*certState, error) {
+	text, err := pki.ReadSecretFile(k.o.Node.Keys(), k.localPath(x.Name))
+	if err == nil {
+		var pair tls.Certificate
+		if pair, err = tls.X509KeyPair(text, text); err == nil {
+			return &certState{pair: &pair}, nil
+		}
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		k.o.Log.Warn("failed to read the local copy of an ACME certificate; using the cluster's copy instead", "name", x.Name, "error", err)
+	}
+	pair, err := temporaryCertificate(x.Names, time.Now())
+	return &certState{pair: pair, substitute: true}, err
+}
+
+// localPath returns the path of the local copy of a certificate and its key.
+func (k *ACMEManager) localPath(name string) string {
+	return filepath.Join(k.o.Data, "acme", fmt.Sprintf("%x.pem", name))
+}
+
+// temporaryCertificate returns a temporary self-signed certificate. Most mail servers accept one.
+func temporaryCertificate(names []string, now time.Time) (*tls.Certificate, error) {
+	key, err := pki.NewKey()
+	if err != nil {
+		return nil, err
+	}
+	return pki.SelfSigned(key, names, now)
+}
+
+// Get returns the certificate with the given configured name, or nil.
+func (k *ACMEManager) Get(name string) *tls.Certificate {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if h := k.held[name]; h != nil {
+		return h.pair
+	}
+	return nil
+}
+
+// ClientCertificate returns the named certificate for an outbound connection. It fails unless the CA has issued one
+// that is still valid, because a server might reject mail permanently otherwise.
+func (k *ACMEManager) ClientCertificate(name string) (*tls.Certificate, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	h := k.held[name]
+	if h == nil || h.substitute {
+		return nil, fmt.Errorf("the ACME certificate %s has not been issued yet; run quorumta cluster status to see why", name)
+	}
+	if err := tlsutil.CheckValidity(h.pair.Leaf, time.Now()); err != nil {
+		return nil, fmt.Errorf("ACME certificate %s: %w; run quorumta cluster status to see why", name, err)
+	}
+	return h.pair, nil
+}
+
+// For returns the first certificate that is valid for host, or nil.
+func (k *ACMEManager) For(host string) *tls.Certificate {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.wanted == nil {
+		return nil
+	}
+	for _, x := range k.wanted.Certificates {
+		if h := k.held[x.Name]; h != nil && h.pair.Leaf.VerifyHostname(host) == nil {
+			return h.pair
+		}
+	}
+	return nil
+}
+
+// List returns the expiry time and any error of each certificate.
+func (k *ACMEManager) List() (all []api.Certificate) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.wanted == nil || k.restricted {
+		return nil
+	}
+	for _, x := range k.wanted.Certificates {
+		h := k.held[x.Name]
+		if h == nil {
+			continue
+		}
+		c := api.Certificate{Name: x.Name, Issued: api.Time{Time: h.pair.Leaf.NotBefore}, Expires: api.Time{Time: h.pair.Leaf.NotAfter}}
+		if h.failed != nil {
+			c.Error = h.failed.Error()
+		} else if k.notReady != nil {
+			c.Error = k.notReady.Error()
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// Run serves challenges and fetches new certificates until ctx ends. On one node, it also places orders.
+func (k *ACMEManager) Run(ctx context.Context) error {
+	var responders sync.WaitGroup
+	responders.Go(func() { k.responder.serve(ctx, k.o.Listen, k.o.Log) })
+	defer responders.Wait()
+	defer k.abandonOrders(nil)
+	retry := minFetchRetry
+	for {
+		changed := k.o.Node.MapChanged()
+		k.mu.Lock()
+		wanted := k.wanted
+		k.mu.Unlock()
+		k.abandonOrders(wanted)
+		fetchFailed := false
+		if k.o.Node.Restricted() {
+			k.deleteLocalCopies()
+		} else if wanted != nil {
+			fetchFailed = k.reconcile(ctx, wanted)
+		}
+		pause := acmeCheckInterval
+		if fetchFailed {
+			pause, retry = retry, min(2*retry, acmeCheckInterval)
+		} else {
+			retry = minFetchRetry
+		}
+		select {
+		case <-changed:
+		case <-k.wake:
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// abandonOrders gives up the unfinished orders whose settings differ from wanted, or whose certificate another node
+// has obtained.
+func (k *ACMEManager) abandonOrders(wanted *value.ACME) {
+	for name, o := range k.unfinished {
+		if !reflect.DeepEqual(o.wanted, wanted) || o.number != k.state(name).number {
+			o.abandon()
+			delete(k.unfinished, name)
+		}
+	}
+}
+
+// deleteLocalCopies deletes the certificates and keys that a witness fetched before encryption was turned on.
+func (k *ACMEManager) deleteLocalCopies() {
+	k.mu.Lock()
+	k.restricted = true
+	k.mu.Unlock()
+	if err := os.RemoveAll(filepath.Dir(k.localPath(""))); err != nil {
+		k.o.Log.Warn("failed to delete this witness's copies of ACME keys", "error", err)
+	}
+}
+
+// reconcile fetches the certificates that other nodes ordered, and orders those that are due. It does nothing
+// while the cluster cannot store them; the map changes once it can. It reports whether a fetch has failed, as
+// happens on a new node that has not reached the other members yet.
+func (k *ACMEManager) reconcile(ctx context.Context, wanted *value.ACME) (fetchFailed bool) {
+	if !k.mayOrder(k.o.Node.Map()) {
+		return false
+	}
+	for _, x := range wanted.Certificates {
+		if err := k.fetchFromCluster(ctx, x.Name); err != nil {
+			if !errors.Is(err, control.ErrVersionConflict) { // the next map lists a newer certificate
+				k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
+			}
+			fetchFailed = true
+			continue
+		}
+		if k.isOrderer() {
+			k.maintain(ctx, wanted, x)
+		}
+	}
+	return fetchFailed
+}
+
+// mayOrder reports whether the cluster can store certificates yet. If not, that must not count as a failed
+// order, whose backoff would delay the first one.
+func (k *ACMEManager) mayOrder(m control.Map) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.notReady = m.CheckItemsSupported()
+	return k.notReady == nil
+}
+
+// fetchFromCluster installs the cluster's certificate and saves a local copy, if it differs from this node's.
+func (k *ACMEManager) fetchFromCluster(ctx context.Context, name string) error {
+	x := k.o.Node.Map().Newest(certificateItem + name)
+	active, noKey := k.o.Node.Keys().Active()
+	k.mu.Lock()
+	known := k.held[name].number == x.Number && (k.held[name].copyKey == active.ID() || x.Number == 0 || noKey != nil)
+	k.mu.Unlock()
+	if known {
+		return nil
+	}
+	text, err := k.o.Node.Content(ctx, x)
+	if err != nil {
+		return err
+	}
+	pair, err := tls.X509KeyPair(text, text)
+	if err != nil {
+		return err
+	}
+	k.mu.Lock()
+	h := k.held[name]
+	h.pair, h.number, h.names, h.failed, h.tries, h.next = &pair, x.Number, x.Label, nil, 0, time.Time{}
+	h.copyKey = active.ID()
+	h.substitute, h.directory, h.advice = false, directoryOf(text), renewalInfo{}
+	k.mu.Unlock()
+	k.o.Log.Info("ACME certificate installed", "name", name, "expires", pair.Leaf.NotAfter)
+	return pki.WriteSecretFile(k.o.Node.Keys(), k.localPath(name), text)
+}
+
+// order runs one order, and schedules a retry if it fails.
+func (k *ACMEManager) order(ctx context.Context, wanted *value.ACME, x value.Issued) {
+	before, limit := k.state(x.Name), orderTimeout
+	if wanted.DNS != nil {
+		limit += dnsPublishTimeout + time.Duration(wanted.DNS.Wait)
+	}
+	bounded, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := k.tryOrder(bounded, wanted, x, &before)
+	if ctx.Err() != nil {
+		return
+	}
+	result := "signed"
+	if err != nil {
+		result = "failed"
+	}
+	k.o.Orders.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
+	if err == nil {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		h := k.held[x.Name]
+		if h.renewed = time.Now(); !h.advice.renewAt.IsZero() && !k.o.Node.Now().Before(h.advice.renewAt) {
+			h.advised = h.renewed
+		}
+		return // fetchFromCluster installs it
+	}
+	k.scheduleRetry(wanted, x.Name, err, time.Now())
+}
+
+// scheduleRetry records that an order for the named certificate, placed with the settings in wanted, has failed.
+func (k *ACMEManager) scheduleRetry(wanted *value.ACME, name string, err error, now time.Time) {
+	k.mu.Lock()
+	h := k.held[name]
+	pause := retryDelay(h.tries, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
+	err = withRetryTime(err, now)
+	h.failed, h.tries, h.next = err, h.tries+1, now.Add(pause)
+	h.blockedUntil, h.blockedBy = now.Add(requestedDelay(err, now)), wanted.Directory
+	if k.wanted != wanted && k.wanted != nil { // reloaded during the order
+		h.cancelBackoff(k.wanted.Directory)
+		pause = max(h.next.Sub(now), 0)
+	}
+	k.mu.Unlock()
+	k.o.Log.Error("ACME certificate order failed; keeping the current certificate and retrying later", "name", name, "after", pause.String(), "error", err)
+}
+
+// retryDelay returns the backoff after tries failures. It is shortened for a certificate that expires in left,
+// but never below the CA's requested delay, later.
+func retryDelay(tries int, left, later time.Duration) time.Duration {
+	pause := min(minBackoff<<min(tries, 10), maxBackoff)
+	if left > 0 {
+		pause = max(min(pause, left/8), minBackoff)
+	}
+	return max(pause, later)
+}
+
+// tryOrder obtains a certificate to replace h and stores it in the cluster. Without acme.dns, it alternates between
+// the available challenge types on retries.
+func (k *ACMEManager) tryOrder(ctx context.Context, wanted *value.ACME, x value.Issued, h *certState) error {
+	key, err := k.accountKey(ctx)
+	if err != nil {
+		return err
+	}
+	client, err := newClient(wanted, key)
+	if err != nil {
+		return err
+	}
+	if err := registerAccount(ctx, client, wanted); err != nil {
+		return err
+	}
+	kinds := []string{http01}
+	switch {
+	case wanted.DNS != nil:
+		kinds = []string{dns01}
+	case k.o.Listen.HTTP == "":
+		kinds = []string{alpn01}
+	case k.o.Listen.TLS != "":
+		kinds = append(kinds, alpn01)
+	}
+	o := order{client: client, kind: kinds[h.tries%len(kinds)], publish: k.publishChallenges}
+	o.dns = dnsPublisher{Settings: wanted.DNS, Log: k.o.Log}
+	if k.o.Commands != nil {
+		o.dns.Start = k.o.Commands.Start
+	}
+	if h.directory == wanted.Directory && !h.advice.renewAt.IsZero() {
+		o.replaces = certificateID(h.pair.Leaf)
+	}
+	if !h.substitute && !x.RotateKey { // TLSA records may name the key
+		o.key, _ = h.pair.PrivateKey.(crypto.Signer)
+	}
+	if earlier := k.unfinished[x.Name]; earlier != nil {
+		o = earlier.order
+		o.client = client
+		delete(k.unfinished, x.Name)
+	}
+	text, err := o.obtainCertificate(ctx, x.Names)
+	if o.url != "" {
+		k.unfinished[x.Name] = &unfinishedOrder{order: o, wanted: wanted, number: h.number}
+	}
+	if err != nil {
+		return err
+	}
+	name := certificateItem + x.Name
+	item := control.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
+	return k.o.Node.Keep(ctx, item, withDirectory(text, wanted.Directory), k.o.Node.Map().Newest(name).Number, 1)
+}
+
+// accountKey returns the cluster's ACME account key, generating and storing it on first use.
+func (k *ACMEManager) accountKey(ctx context.Context) (*ecdsa.PrivateKey, error) {
+	x := k.o.Node.Map().Newest(accountItem)
+	if x.Number == 0 {
+		key, err := pki.NewKey()
+		if err != nil {
+			return nil, err
+		}
+		text, err := pki.KeyPEM(key)
+		if err != nil {
+			return nil, err
+		}
+		return key, k.o.Node.Keep(ctx, control.Item{Name: accountItem, By: k.o.Node.Name()}, text, 0, 1)
+	}
+	text, err := k.o.Node.Content(ctx, x)
+	if err != nil {
+		return nil, err
+	}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("the ACME account key is not valid PEM")
+	}
+	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	if own, ok := key.(*ecdsa.PrivateKey); ok {
+		return own, nil
+	}
+	return nil, errors.Join(errors.New("the ACME account key is not a valid ECDSA key"), err)
+}

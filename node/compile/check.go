@@ -1,0 +1,30 @@
+package compile
+
+import (
+	"errors"
+	"log/slog"
+
+	"quorumta/config"
+	"quorumta/config/strict"
+)
+
+// Check validates the parts of f that only their components can parse: retry rules, DSN templates, transports
+// and filters. Configuration errors are strict.ConfigErrors.
+func Check(f *config.File) error {
+	var all strict.ConfigErrors
+	_, retries := Retry(f)
+	_, reports := CompileDSN(f, slog.Default())
+	_, transports := Transports(f)
+	_, filters := Filters(f, slog.Default())
+	for _, err := range []error{retries, reports, transports, filters, CheckFIPS(f)} {
+		var errs strict.ConfigErrors
+		if err != nil && !errors.As(err, &errs) {
+			return err
+		}
+		all = append(all, errs...)
+	}
+	if len(all) > 0 {
+		return all
+	}
+	return nil
+}

@@ -1,0 +1,290 @@
+package compile
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/aymanbagabas/go-udiff"
+	"go.yaml.in/yaml/v3"
+
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/internal/lazyregexp"
+)
+
+// Setting identifies a setting of a configuration.
+type Setting struct {
+	// Key is the documented key without list markers, such as "routers.hosts" or "nets.NAME".
+	Key string
+	// Place includes the names of list entries, as in "routers[bank].hosts" or "nets.trusted".
+	Place string
+}
+
+// Within reports whether s is the setting at place, or part of it.
+func (s Setting) Within(place string) bool {
+	rest, ok := strings.CutPrefix(s.Place, place)
+	return ok && (rest == "" || strings.IndexByte(".[ ", rest[0]) >= 0)
+}
+
+// Section returns the top-level key of s.
+func (s Setting) Section() string {
+	section, _, _ := strings.Cut(s.Key, ".")
+	return section
+}
+
+// Places returns the distinct places of the settings, without those that merely enclose another.
+func Places(settings []Setting) (places []string) {
+	skip := map[string]bool{}
+	for _, s := range settings {
+		for i := range len(s.Place) {
+			if s.Place[i] == '.' {
+				skip[s.Place[:i]] = true
+			}
+		}
+	}
+	for _, s := range settings {
+		if !skip[s.Place] {
+			places, skip[s.Place] = append(places, s.Place), true
+		}
+	}
+	return places
+}
+
+// settingValue is one scalar, section or list in the text of a configuration.
+type settingValue struct {
+	Setting
+	// id is unique within the text: Place with the indexes of unnamed list entries.
+	id string
+	// text is the original value of a scalar. names holds the names of a list's entries.
+	text  string
+	names []string
+	node  *yaml.Node
+}
+
+// settingValues is a configuration flattened in the order of its text.
+type settingValues struct {
+	keys keyTable
+	root *yaml.Node
+	list []settingValue
+	byID map[string]int
+}
+
+// flatten parses the text of a configuration. It does not expand includes.
+func flatten(text []byte) (*settingValues, error) {
+	keys := newKeyTable()
+	root, err := parseRoot(keys, text)
+	v := &settingValues{keys: keys, root: root, byID: map[string]int{}}
+	if root != nil {
+		v.walk(root, Setting{}, "")
+	}
+	return v, err
+}
+
+// walk adds n and everything below it.
+func (v *settingValues) walk(n *yaml.Node, s Setting, id string) {
+	add := func(x settingValue) {
+		v.byID[x.id], v.list = len(v.list), append(v.list, x)
+	}
+	switch n.Kind {
+	case yaml.MappingNode:
+		if v.keys.modes[s.Key] != "" { // an empty section can have a meaning, as "mx: {}" does
+			add(settingValue{Setting: s, id: id + "{}", node: n})
+		}
+		for i := 0; i+1 < len(n.Content); i += 2 {
+			name := v.keys.Standard(s.Key, n.Content[i].Value)
+			v.walk(n.Content[i+1], Setting{keyBelow(v.keys, s.Key, name), strings.TrimPrefix(s.Place+"."+name, ".")}, id+"."+name)
+		}
+	case yaml.SequenceNode:
+		var names []string
+		named := map[string]bool{}
+		for i, x := range n.Content {
+			entry, index := s, "["+strconv.Itoa(i)+"]"
+			if name := entryName(x); name != "" && !named[name] {
+				named[name] = true
+				names, index = append(names, name), "["+name+"]"
+				entry.Place += index
+			}
+			v.walk(x, entry, id+index)
+		}
+		if len(n.Content) == 0 { // an empty list replaces the default
+			add(settingValue{Setting: s, id: id + "[]", node: n})
+		} else if len(names) > 0 {
+			add(settingValue{Setting: Setting{s.Key, s.Place + " (order)"}, id: id + " order", names: names, node: n})
+		}
+	default:
+		add(settingValue{Setting: s, id: id, text: n.Value, node: n})
+	}
+}
+
+// entryName returns the name of a list entry, or "" if it has none.
+func entryName(n *yaml.Node) string {
+	for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
+		if n.Content[i].Value == "name" {
+			return n.Content[i+1].Value
+		}
+	}
+	return ""
+}
+
+// find returns the value with the given ID, or nil.
+func (v *settingValues) find(id string) *settingValue {
+	if i, ok := v.byID[id]; ok {
+		return &v.list[i]
+	}
+	return nil
+}
+
+// differsFrom reports whether v differs from its counterpart in another text, which is nil if there is none.
+// The order of a list differs only if the entries that both lists have are in a different order.
+func (v *settingValue) differsFrom(other *settingValue) bool {
+	if other == nil || v.names == nil {
+		return v.names == nil && (other == nil || v.text != other.text)
+	}
+	common := func(a, b []string) []string {
+		inB := map[string]bool{}
+		for _, name := range b {
+			inB[name] = true
+		}
+		return slices.DeleteFunc(slices.Clone(a), func(name string) bool { return !inB[name] })
+	}
+	return !slices.Equal(common(v.names, other.names), common(other.names, v.names))
+}
+
+// Changes compares the texts of two configurations. changed lists the settings that were added, changed or
+// removed. affected lists the settings that refer to a changed network, list or lookup table.
+func Changes(before, after []byte) (changed, affected []Setting, err error) {
+	old, err := flatten(before)
+	if err != nil {
+		return nil, nil, err
+	}
+	fresh, err := flatten(after)
+	if err != nil {
+		return nil, nil, err
+	}
+	seen := map[Setting]bool{}
+	for _, pair := range [][2]*settingValues{{fresh, old}, {old, fresh}} {
+		for i := range pair[0].list {
+			if x := &pair[0].list[i]; !seen[x.Setting] && x.differsFrom(pair[1].find(x.id)) {
+				changed, seen[x.Setting] = append(changed, x.Setting), true
+			}
+		}
+	}
+	return changed, fresh.affectedBy(changed, seen), nil
+}
+
+// affectedBy returns the settings that refer to a changed network, list or lookup table. It omits those in seen, and adds
+// the others to it.
+func (v *settingValues) affectedBy(changed []Setting, seen map[Setting]bool) (affected []Setting) {
+	candidates := sync.OnceValue(func() []settingValue {
+		return slices.DeleteFunc(slices.Clone(v.list), func(x settingValue) bool {
+			return seen[x.Setting] || strings.HasSuffix(x.Key, ".name") || tablePlace.MatchString(x.Place)
+		})
+	})
+	tables := map[string]bool{}
+	for _, s := range changed {
+		m := tablePlace.FindStringSubmatch(s.Place)
+		if m == nil || tables[m[0]] {
+			continue
+		}
+		tables[m[0]] = true
+		name, qualified, indexed := m[2], m[1]+"."+m[2], m[1]+"["
+		for _, x := range candidates() {
+			refers := x.text == name || strings.Contains(x.text, qualified) || strings.Contains(x.text, indexed)
+			if refers && !seen[x.Setting] {
+				affected = append(affected, x.Setting)
+				seen[x.Setting] = true
+			}
+		}
+	}
+	return affected
+}
+
+// tablePlace matches a place within a network, list or lookup table, and captures its section and name.
+var tablePlace = lazyregexp.New(`^(nets|lists|lookups)[.\[]([^.\]]+)`)
+
+// redactedAndChanged replaces hidden in a diff if only the concealed part of a value has changed.
+const redactedAndChanged = "(hidden, changed)"
+
+// Diff returns a unified diff of two configurations for an administrator. Secrets are hidden as by Conceal,
+// but every change is visible: the patterns in a changed expression are shown unless it names a secret, and
+// any other change to a hidden value is marked.
+func Diff(beforeName, afterName string, before, after []byte) (string, error) {
+	old, err := flatten(before)
+	if err != nil {
+		return "", err
+	}
+	fresh, err := flatten(after)
+	if err != nil {
+		return "", err
+	}
+	for _, pair := range [][2]*settingValues{{old, fresh}, {fresh, old}} {
+		v := pair[0]
+		if v.root != nil {
+			redactNode(v.keys, v.root, "")
+		}
+		for i := range v.list {
+			x := &v.list[i]
+			if x.node.Kind != yaml.ScalarNode || !x.differsFrom(pair[1].find(x.id)) {
+				continue
+			}
+			previous := old.find(x.id)
+			if mode := v.keys.modes[x.Key]; isExpression(mode) && !config.HasPassword(x.text) {
+				setScalar(x.node, displayChangedExpression(mode, x, previous))
+			}
+			if v == fresh && previous != nil && previous.node.Value == x.node.Value {
+				setScalar(x.node, strings.ReplaceAll(x.node.Value, redactedText, redactedAndChanged))
+			}
+		}
+	}
+	oldText, err := encodeRoot(old.root)
+	if err != nil {
+		return "", err
+	}
+	freshText, err := encodeRoot(fresh.root)
+	return udiff.Unified(beforeName, afterName, string(oldText), string(freshText)), err
+}
+
+// patternCall matches the text before the argument of a function that takes a pattern.
+var patternCall = lazyregexp.New(`\.(matches|startsWith|endsWith|contains)\(\s*[rR]?$`)
+
+// displayChangedExpression returns the expression x for a diff, in the display mode mode. previous is its old version, or nil.
+func displayChangedExpression(mode schema.Display, x, previous *settingValue) string {
+	return redactLiterals(mode, x.Place, hideDefaults(x.text), func(before, content string) string {
+		switch {
+		case patternCall.MatchString(before):
+			return content
+		case previous != nil && !slices.ContainsFunc(stringLiteral.FindAllString(previous.text, -1), func(l string) bool { return l[1:len(l)-1] == content }):
+			return redactedAndChanged
+		}
+		return redactedText
+	})
+}
+
+// placeholder matches what Conceal and Diff put in the place of a value or a part of it. Prose such as "the
+// sender (hidden) is unknown" does not match.
+var placeholder = lazyregexp.New(`(^|["'/?]|:-|^\S+ )\(hidden(, changed)?\)($|["'@?}])`)
+
+// Redacted returns the places of the values that contain a placeholder from Conceal or Diff.
+func Redacted(text []byte) ([]string, error) {
+	v, err := flatten(text)
+	var found []Setting
+	for _, x := range v.list {
+		if placeholder.MatchString(x.text) {
+			found = append(found, x.Setting)
+		}
+	}
+	return Places(found), err
+}
+
+// RejectRedacted returns an error if a configuration contains the placeholders that Conceal puts in the place of
+// secrets.
+func RejectRedacted(text []byte) error {
+	places, err := Redacted(text)
+	if len(places) == 0 {
+		return err
+	}
+	return fmt.Errorf(`these settings contain the placeholder "(hidden)": %s. The output of "quorumta cluster config show" hides secrets and cannot be pushed; edit a node's configuration file and run quorumta apply instead`, strings.Join(places, ", "))
+}

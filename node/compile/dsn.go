@@ -1,0 +1,65 @@
+package compile
+
+import (
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"slices"
+
+	"quorumta/config"
+	"quorumta/delivery/dsn"
+	"quorumta/delivery/recipient"
+	"quorumta/mail"
+)
+
+// CompileDSN compiles the DSN settings of f. Template errors are strict.ConfigErrors.
+func CompileDSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
+	d := f.DSN
+	b := &dsn.Builder{
+		Hostname: f.Hostname, Postmaster: mail.Address(f.Postmaster), MaxBody: int64(d.MaxBody), Return: mail.ReturnHeaders,
+		Copy: mail.Address(d.CopyTo), DoubleBounces: d.DoubleBounce == "postmaster" || d.DoubleBounce == "alert", Log: log,
+	}
+	getsWarnings := func(c config.AlertChannel) bool { return c.Severity != "critical" }
+	b.OmitOwnDoubleBounces = d.DoubleBounce == "alert" && f.Keep.Undelivered > 0 && slices.ContainsFunc(f.Alerts.Channels, getsWarnings)
+	if d.Return == "full" {
+		b.Return = mail.ReturnFull
+	}
+	var dir fs.FS
+	if d.Templates != "" {
+		dir = os.DirFS(d.Templates)
+	}
+	var err error
+	if b.Templates, err = dsn.NewTemplates(dir); err != nil {
+		return nil, f.ErrorAt("dsn.templates", err.Error())
+	}
+	if d.ReturnEdited {
+		b.Editor = &dsn.Editor{Facts: recipient.PolicyVariables}
+		if b.Editor.Edits, err = HeaderEdits(f); err != nil {
+			return nil, err
+		}
+		if b.Editor.Rewrites, err = Rewrites(f); err != nil {
+			return nil, err
+		}
+	}
+	if d.WarnIf != "" {
+		if b.Rules.WarnIf, err = f.Env().ReportCondition(d.WarnIf); err != nil {
+			return nil, fmt.Errorf("dsn.warn_if: %w", err)
+		}
+	}
+	for _, l := range d.Language {
+		rule := dsn.Rule{Name: l.Name, Use: l.Use}
+		if rule.If, err = f.Env().ReportCondition(l.If); err != nil {
+			return nil, fmt.Errorf("dsn.language rule %s: %w", l.Name, err)
+		}
+		b.Rules.Languages = append(b.Rules.Languages, rule)
+	}
+	for _, s := range d.Suppress {
+		rule := dsn.Rule{Name: s.Name}
+		if rule.If, err = f.Env().ReportCondition(s.If); err != nil {
+			return nil, fmt.Errorf("dsn.suppress rule %s: %w", s.Name, err)
+		}
+		b.Rules.Suppress = append(b.Rules.Suppress, rule)
+	}
+	return b, nil
+}

@@ -1,0 +1,131 @@
+package compile
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	"quorumta/config"
+	"quorumta/config/strict"
+	"quorumta/delivery/egress"
+	"quorumta/delivery/limit"
+	"quorumta/delivery/site"
+	"quorumta/delivery/transport/smtpclient"
+)
+
+// smtpTransport compiles the settings of an SMTP transport.
+func smtpTransport(f *config.File, s *config.SMTPTransport) (site.Transport, error) {
+	out := &egress.Settings{
+		Family: egress.Family(s.IP), Pools: addressPools(f),
+		TLS:     egress.TLS{Cert: s.TLS.Cert, Key: s.TLS.Key, CA: s.TLS.CA, Min: s.TLS.Version(), Ciphers: s.TLS.Suites(), Implicit: s.TLS.Implicit},
+		Proxy:   egress.Proxy{Version: s.Proxy.Version, Server: parseServer(s.Proxy.Server)},
+		Connect: time.Duration(s.Timeouts.Connect),
+		Limits:  egress.Limits{Messages: s.Messages, Recipients: s.Recipients, OneDomain: s.MultiDomain != nil && !*s.MultiDomain},
+		Convert: egress.Conversion{EightBit: egress.EightBitPolicy(s.EightBit), LongLines: egress.LongLinesPolicy(s.LongLines)},
+		Silent:  s.Keepalive != nil && !*s.Keepalive,
+		Node:    f.Node, Local: new(egress.Interfaces).Has,
+	}
+	for _, x := range s.Socks {
+		out.Socks = append(out.Socks, egress.Socks{Server: parseServer(x.Address), Weight: x.Weight, User: x.User, PasswordFile: x.PasswordFile})
+	}
+	if err := compileEgressExpressions(f, s, out); err != nil {
+		return site.Transport{}, err
+	}
+	settings := SMTPClientOptions(f)
+	settings.Timeouts = smtpTimeouts(&s.Timeouts)
+	return site.Transport{Egress: out, SMTP: settings}, nil
+}
+
+// compileEgressExpressions compiles a transport's auth, helo, source and pool settings into out.
+func compileEgressExpressions(f *config.File, s *config.SMTPTransport, out *egress.Settings) error {
+	for _, x := range s.Auth {
+		c, err := f.Env().Condition(x.If)
+		if err != nil {
+			return fmt.Errorf("auth: %w", err)
+		}
+		l := egress.Login{
+			Hosts: x.Hosts, If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.ConnectionSecurity(x.MinSecurity), Optional: x.Optional, PerHost: x.PerHost,
+			ByHost: f.SelectsByHost(&x), Fixed: !config.HasExpression(x.Password),
+		}
+		if l.Texts, err = loginTemplates(f, &x); err != nil {
+			return err
+		}
+		out.Logins = append(out.Logins, l)
+	}
+	var err error
+	if s.Helo != "" {
+		if out.Helo, err = f.Env().Text(s.Helo); err != nil {
+			return fmt.Errorf("helo: %w", err)
+		}
+	}
+	if s.Source != "" {
+		if out.Source, err = f.Env().Text(s.Source); err != nil {
+			return fmt.Errorf("source: %w", err)
+		}
+	}
+	if s.Pool != "" {
+		if out.Pool, err = f.Env().Text(s.Pool); err != nil {
+			return fmt.Errorf("pool: %w", err)
+		}
+	}
+	return nil
+}
+
+// loginTemplates compiles relay credentials that use expressions or an inline password, and returns nil for
+// others. Errors never contain the password.
+func loginTemplates(f *config.File, l *config.RelayLogin) (*egress.LoginTemplates, error) {
+	if l.Password == "" && !strings.Contains(l.User, "${") {
+		return nil, nil
+	}
+	var texts egress.LoginTemplates
+	var err error
+	if texts.User, err = f.Env().Template(l.User); err != nil {
+		return nil, fmt.Errorf("auth.user: %w", err)
+	}
+	if l.Password == "" {
+		return &texts, nil
+	}
+	if texts.Password, err = f.Env().Template(l.Password); err != nil {
+		return nil, fmt.Errorf("auth.password: %w", err)
+	}
+	return &texts, nil
+}
+
+// addressPools returns the source address pools of f by name.
+func addressPools(f *config.File) map[string]egress.Pool {
+	all := map[string]egress.Pool{}
+	for _, p := range f.Pools {
+		var list []egress.Address
+		for _, a := range p.Addresses {
+			x := egress.Address{Name: a.Name, Helo: a.Helo, Weight: a.Weight, Nodes: a.Nodes}
+			if a.WarmUp != nil {
+				w := strict.WithDefaults(*a.WarmUp)
+				x.WarmUp = &limit.WarmUpPlan{FirstDay: w.FirstDay, Until: w.Until, Growth: w.Growth}
+			}
+			for _, text := range a.Source {
+				if addr, err := netip.ParseAddr(text); err == nil { // already validated
+					x.Addrs = append(x.Addrs, addr)
+				}
+			}
+			list = append(list, x)
+		}
+		all[p.Name] = egress.Pool{Addresses: list}
+	}
+	return all
+}
+
+// parseServer parses an ip:port that has already been validated.
+func parseServer(text string) netip.AddrPort {
+	addr, _ := netip.ParseAddrPort(text)
+	return addr
+}
+
+// smtpTimeouts converts configured timeouts for the SMTP client.
+func smtpTimeouts(t *config.SMTPTimeouts) smtpclient.Timeouts {
+	return smtpclient.Timeouts{
+		Greeting: time.Duration(t.Greeting), Hello: time.Duration(t.Hello), TLS: time.Duration(t.TLS),
+		Mail: time.Duration(t.Mail), Rcpt: time.Duration(t.Rcpt), Data: time.Duration(t.Data),
+		Block: time.Duration(t.Block), Dot: time.Duration(t.Dot),
+	}
+}

@@ -1,0 +1,80 @@
+package compile
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/internal/lazyregexp"
+)
+
+// internalRanges are the kinds of address that no internet mail host has. A recipient's DNS records must not
+// be able to direct mail there.
+var internalRanges = []struct {
+	desc    string
+	samples []netip.Addr
+	// optional marks ranges that companies use for their own mail hosts. Any ignore_target_hosts setting is
+	// taken as a deliberate choice about them.
+	chosen bool
+}{
+	{"loopback", []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("::1")}, false},
+	{"link-local", []netip.Addr{netip.MustParseAddr("169.254.169.254"), netip.MustParseAddr("fe80::1")}, false},
+	{"private", []netip.Addr{
+		netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("172.16.0.1"), netip.MustParseAddr("192.168.0.1"), netip.MustParseAddr("fd00::1"),
+	}, true},
+}
+
+// domainCondition matches a condition that selects specific recipient domains, whose hosts the operator knows.
+var domainCondition = lazyregexp.New(`\brcpt\.domain\s*(==|in\b)`)
+
+var (
+	// tableLookup matches a table lookup in a host template. Its result is trusted.
+	tableLookup = lazyregexp.New("lookups\\.(`[^`]*`|\\w+)\\.(find|get)\\([^()]*\\)")
+	// untrustedInput matches variables that come from the message or its client.
+	untrustedInput = lazyregexp.New(`\b(rcpt|sender|from|header|client\.name|client\.helo)\b`)
+)
+
+// hasUntrustedHosts reports whether outsiders can choose a router's hosts, through MX records or variables in
+// its host templates.
+func hasUntrustedHosts(r *config.Router) bool {
+	return r.MX != nil || slices.ContainsFunc(slices.Concat(append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback)...), func(host string) bool {
+		return config.HasExpression(host) && untrustedInput.MatchString(tableLookup.ReplaceAllString(host, ""))
+	})
+}
+
+// SecurityWarnings returns security warnings: routers that can be directed to internal addresses, and world-readable
+// secrets.
+func SecurityWarnings(f *config.File) []string {
+	return append(internalRouteWarnings(f), Secrets(f)...)
+}
+
+// internalRouteWarnings returns a warning for each router that untrusted DNS records can direct to internal
+// addresses.
+func internalRouteWarnings(f *config.File) []string {
+	var out []string
+	for i := range f.Routers {
+		r := &f.Routers[i]
+		if !hasUntrustedHosts(r) || domainCondition.MatchString(r.If) && !strings.Contains(r.If, "!") {
+			continue
+		}
+		ignore := hostOptions(f, r).Ignore
+		if ignore == nil {
+			ignore = func(netip.Addr) bool { return false }
+		}
+		var open []string
+		for _, in := range internalRanges {
+			reachable := slices.ContainsFunc(in.samples, func(a netip.Addr) bool { return !ignore(a) })
+			if reachable && !(in.chosen && len(r.IgnoreTargetHosts) > 0) {
+				open = append(open, in.desc)
+			}
+		}
+		if len(open) > 0 {
+			desc := fmt.Sprintf("router %s will connect to %s addresses if a recipient domain's DNS records point there; define a network with these addresses and list it in ignore_target_hosts",
+				r.Name, strings.Join(open, ", "))
+			out = append(out, f.ErrorAt(fmt.Sprintf("routers[%d]", i), desc).Error())
+		}
+	}
+	return out
+}

@@ -1,0 +1,74 @@
+package compile
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/url"
+	"path/filepath"
+	"time"
+
+	"quorumta/config"
+	"quorumta/policy/filter"
+	"quorumta/policy/filter/milter"
+	"quorumta/policy/filter/scanner"
+)
+
+// defaultSpamdSize is the default size limit for SpamAssassin, as in spamc. Larger messages take minutes to
+// scan and are rarely spam.
+const defaultSpamdSize = 500_000
+
+// Filters builds the configured content filters without connecting to them.
+func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
+	var chain filter.Chain
+	for i := range f.Filters {
+		row := &f.Filters[i]
+		path := fmt.Sprintf("filters[%d]", i)
+		n := filter.Configured{Name: row.Name, FailOpen: row.OnError == "skip", MaxSize: int64(row.Size)}
+		if row.If != "" {
+			c, err := f.Env().Condition(row.If, config.FilterVariableGroups()...)
+			if err != nil {
+				return nil, f.ErrorAt(path+".if", err.Error())
+			}
+			_, err = f.Env().Condition(row.If, config.ClientVariableGroups()...)
+			n.If, n.ByRcpt = c, err != nil
+		}
+		o := filter.ServersOptions{Name: row.Name, Addresses: row.Servers(), Timeout: time.Duration(row.Timeout), Log: log}
+		switch {
+		case row.Rspamd != nil:
+			if err := urlsToAddresses(&o); err != nil {
+				return nil, f.ErrorAt(path+".rspamd", err.Error())
+			}
+			n.Filter = scanner.NewRspamd(o)
+		case row.Spamd != nil:
+			n.Filter, n.MaxSize = scanner.NewSpamd(o), cmp.Or(n.MaxSize, defaultSpamdSize)
+		case row.Clamd != nil:
+			n.Filter = scanner.NewClamd(o)
+			n.IgnoresClient = true
+		default:
+			n.Filter, n.Modifies = milter.New(o, filepath.Join(f.Data, "spool")), true
+		}
+		chain = append(chain, n)
+	}
+	return chain, nil
+}
+
+// urlsToAddresses converts the URLs in o.Addresses to host:port, and enables TLS for https.
+func urlsToAddresses(o *filter.ServersOptions) error {
+	urls := o.Addresses
+	o.Addresses = nil
+	for _, s := range urls {
+		u, err := url.Parse(s)
+		if err != nil {
+			return err
+		}
+		port := "80"
+		if u.Scheme == "https" {
+			port, o.TLS = "443", &tls.Config{MinVersion: tls.VersionTLS12}
+		}
+		o.Addresses = append(o.Addresses, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)))
+	}
+	return nil
+}

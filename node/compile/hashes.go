@@ -1,0 +1,82 @@
+package compile
+
+import (
+	"crypto/fips140"
+	"errors"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/strict"
+	"quorumta/config/value"
+	"quorumta/internal/tlsutil"
+	"quorumta/node/lint"
+	"quorumta/policy/table"
+	"quorumta/security/login"
+)
+
+// directHashLookup matches an expression that returns a table's value for the login unchanged.
+var directHashLookup = regexp.MustCompile("^\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\(\\s*login\\s*\\)\\s*$")
+
+// PasswordTable returns the name of the table in which a backend's password expression looks up the login, or "" if
+// the expression does anything else.
+func PasswordTable(expression string) string {
+	if m := directHashLookup.FindStringSubmatch(expression); m != nil {
+		return strings.Trim(m[1], "`")
+	}
+	return ""
+}
+
+// awaitsUsers reports whether a table without entries is a password table with only comments, as init writes it.
+// An empty file is more likely to have been truncated.
+func awaitsUsers(f *config.File, l *config.Lookup) bool {
+	info, err := os.Stat(l.File)
+	return l.Name != "" && err == nil && info.Size() > 0 && slices.ContainsFunc(f.Logins, func(row value.Login) bool { return PasswordTable(row.Password) == l.Name })
+}
+
+// hashFindings returns warnings about entries in password tables that are not usable hashes. Locked accounts are not
+// reported.
+func (v *tableReview) hashFindings() (found []strict.Finding) {
+	for _, row := range v.file.Logins {
+		file, ok := v.Lookup(PasswordTable(row.Password)).(*table.File)
+		if !ok {
+			continue
+		}
+		type key struct {
+			backend string
+			plain   bool
+		}
+		find := func(t table.Table) []lint.TableProblem { return findUnusableHashes(t, row) }
+		for path, problems := range table.Derive(file, key{row.Name, row.Plain}, find) {
+			for _, p := range problems {
+				found = append(found, lineFinding(path, p.Line, p.Entry, p.Message, false))
+			}
+		}
+	}
+	return found
+}
+
+// findUnusableHashes returns the entries that a backend cannot use. Their positions have only a line.
+func findUnusableHashes(t table.Table, row value.Login) (found []lint.TableProblem) {
+	for e := range table.Values(t) {
+		if problem := hashProblem(e.Text, row); problem != "" {
+			found = append(found, lint.TableProblem{TablePosition: lint.TablePosition{Line: e.Line}, Message: problem, Entry: e.Key})
+		}
+	}
+	return found
+}
+
+// hashProblem explains why a backend cannot use a stored password, or returns "".
+func hashProblem(text string, row value.Login) string {
+	switch stored, err := login.ParseHash(text, row.Plain); {
+	case errors.Is(err, login.ErrPlaintextPassword):
+		return "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + row.Name
+	case errors.Is(err, login.ErrUnknownHash), errors.Is(err, login.ErrHashTooCostly), errors.As(err, new(*tlsutil.FIPSError)):
+		return err.Error() + "; this user cannot log in through authentication backend " + row.Name
+	case err == nil && fips140.Enabled() && stored.Unapproved() != "":
+		return "the hash needs " + stored.Unapproved() + ", which FIPS 140-3 mode does not approve; replace it with a SHA-2 hash (openssl passwd -6)"
+	}
+	return ""
+}

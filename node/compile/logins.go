@@ -1,0 +1,237 @@
+package compile
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os/exec"
+	"reflect"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/config"
+	"quorumta/config/strict"
+	"quorumta/config/value"
+	"quorumta/internal/runas"
+	"quorumta/internal/textfile"
+	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/lookup"
+	"quorumta/security/login"
+)
+
+// Logins implements smtp.Logins with the configured authentication backends. It survives reloads, with its
+// connections and caches. Check and MaySend are safe for concurrent use; only one goroutine may call Open.
+type Logins struct {
+	*login.Logins
+	client func(context.Context) netip.Addr
+	work   *login.HashLimiter
+	recent *login.SuccessCache
+	open   map[string]backend
+	// Failed, if set, receives the credentials that Check does not accept. Set it before the first Check.
+	Failed func(names []string, a login.Attempt)
+	// Unavailable, if set, receives the errors of Check. Set it before the first Check.
+	Unavailable func(error)
+}
+
+// backend is an open authentication backend with the settings that it was built from.
+type backend struct {
+	login.Backend
+	settings value.Login
+	secret   string
+}
+
+// NewLogins returns Logins without backends. client extracts the client's address from the context of Check.
+func NewLogins(log *slog.Logger, meter metric.Meter, client func(context.Context) netip.Addr) (*Logins, error) {
+	known, err := login.New(log, meter)
+	return &Logins{Logins: known, client: client, work: login.NewHashLimiter(), recent: login.NewSuccessCache(time.Now), open: map[string]backend{}}, err
+}
+
+// Check implements smtp.Logins.
+func (l *Logins) Check(ctx context.Context, names []string, name, password string) (string, error) {
+	client := l.client(ctx)
+	account, err := l.Logins.Check(ctx, names, client, name, password)
+	if account == "" && l.Failed != nil {
+		l.Failed(names, login.Attempt{Login: name, Password: password, Client: client})
+	}
+	if err != nil && l.Unavailable != nil {
+		l.Unavailable(err)
+	}
+	return account, err
+}
+
+// OpenedLogins holds the backends of one configuration until Activate or Discard is called. Only the first of these
+// calls has an effect. A nil value has no backends.
+type OpenedLogins struct {
+	parent  *Logins
+	sources []*login.Source
+	next    map[string]backend
+	done    bool
+}
+
+// Open builds the backends of f, reusing unchanged ones. It makes no queries.
+func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
+	o := &OpenedLogins{parent: l, next: map[string]backend{}}
+	for i, row := range f.Logins {
+		path := fmt.Sprintf("logins[%d]", i)
+		s := &login.Source{Name: row.Name, Timeout: time.Duration(strict.WithDefaults(row).Timeout), Exact: row.ExactNames}
+		b, err := l.openBackEnd(f, path, row)
+		if err == nil {
+			o.next[row.Name], s.Backend = b, b.Backend
+			s.Senders, err = compileSenders(f, path, row, s.Timeout)
+		}
+		if err == nil && row.ExactNames && (row.Password != "" || row.LDAP != nil) {
+			err = f.ErrorAt(path+".exact_names", `"exact_names" applies only to "dovecot", "saslauthd" and "command"; remove it`)
+		}
+		if err != nil {
+			o.Discard()
+			return nil, err
+		}
+		o.sources = append(o.sources, s)
+	}
+	if f.API.Senders != "" {
+		row := value.Login{Name: Applications, Senders: f.API.Senders}
+		s := &login.Source{Name: row.Name, Backend: login.Certificate{}, Timeout: time.Duration(strict.WithDefaults(value.Login{}).Timeout)}
+		var err error
+		if s.Senders, err = compileSenders(f, "api", row, s.Timeout); err != nil {
+			o.Discard()
+			return nil, err
+		}
+		o.sources = append(o.sources, s)
+	}
+	return o, nil
+}
+
+// Applications is the backend name for API clients, used if api.senders is set. Their keys authenticate them,
+// as certificates do for others. No configured backend can have this name.
+const Applications = "api:"
+
+// Activate activates the backends. Replaced ones are closed once their queries must have finished.
+func (o *OpenedLogins) Activate() {
+	if o == nil || o.done {
+		return
+	}
+	o.done = true
+	o.parent.Set(o.sources)
+	for name, old := range o.parent.open {
+		// A password backend has nothing to close, and the timer would retain all tables of its configuration.
+		if _, isTable := old.Backend.(*login.Passwords); !isTable && o.next[name].Backend != old.Backend {
+			time.AfterFunc(closeDelay, func() { _ = old.Close() })
+		}
+	}
+	o.parent.open = o.next
+}
+
+// ActivateTemporarily activates the backends until Discard is called. It is for a Logins that had none.
+func (o *OpenedLogins) ActivateTemporarily() { o.parent.Set(o.sources) }
+
+// Discard closes the newly opened backends when a configuration is not applied.
+func (o *OpenedLogins) Discard() {
+	if o == nil || o.done {
+		return
+	}
+	o.done = true
+	for name, b := range o.next {
+		if o.parent.open[name].Backend != b.Backend {
+			_ = b.Close()
+		}
+	}
+}
+
+// openBackEnd returns the open backend with these settings, or a new one.
+func (l *Logins) openBackEnd(f *config.File, path string, row value.Login) (b backend, err error) {
+	if row.Password != "" { // never reused: the expression is bound to this configuration
+		b.Backend, err = l.passwordBackEnd(f, path, row)
+		return b, err
+	}
+	row.Senders, row.Timeout = "", 0 // these do not affect the backend
+	b.settings = row
+	if row.LDAP != nil && row.LDAP.PasswordFile != "" {
+		text, err := textfile.Read(row.LDAP.PasswordFile)
+		if err != nil {
+			return b, f.ErrorAt(path+".ldap.password_file", err.Error())
+		}
+		b.secret = strings.TrimRight(string(text), "\r\n")
+	}
+	if old, ok := l.open[row.Name]; ok && old.secret == b.secret && reflect.DeepEqual(old.settings, row) {
+		return old, nil
+	}
+	switch {
+	case row.Certificate:
+		b.Backend = login.Certificate{}
+	case row.Dovecot != nil:
+		b.Backend = login.NewDovecot(row.Dovecot)
+	case row.LDAP != nil:
+		b.Backend, err = ldapBackEnd(f, path+".ldap", *row.LDAP, b.secret)
+	case row.Saslauthd != "":
+		b.Backend = login.NewSaslauthd(row.Saslauthd)
+	default:
+		b.Backend, err = commandBackEnd(f, path+".command", row.Command)
+	}
+	return b, err
+}
+
+// passwordBackEnd returns a backend that looks up password hashes with an expression.
+func (l *Logins) passwordBackEnd(f *config.File, path string, row value.Login) (login.Backend, error) {
+	x, err := f.Env().LoginText(row.Password)
+	if err != nil {
+		return nil, f.ErrorAt(path+".password", err.Error())
+	}
+	find := func(ctx context.Context, login string) (string, error) {
+		return x.Eval(&policy.Input{Login: login, Fields: lookupFields(ctx)})
+	}
+	return login.NewPasswords(login.PasswordsOptions{Name: row.Name, Find: find, Plain: row.Plain, Limiter: l.work, Cache: l.recent}), nil
+}
+
+// lookupFields returns facts whose table lookups end with ctx.
+func lookupFields(ctx context.Context) policy.Fields {
+	deadline, _ := ctx.Deadline()
+	return policy.Fields{Queries: policy.NewQueryCache(ctx, time.Until(deadline), nil)}
+}
+
+// compileSenders compiles the expression that says who may use a sender address. It returns nil if row has
+// none.
+func compileSenders(f *config.File, path string, row value.Login, timeout time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
+	if row.Senders == "" {
+		return nil, nil
+	}
+	x, err := f.Env().AddressText(row.Senders)
+	if err != nil {
+		return nil, f.ErrorAt(path+".senders", err.Error())
+	}
+	return func(ctx context.Context, login string, a mail.Address) (string, error) {
+		return x.Eval(&policy.AddressInput{Input: &policy.Input{Login: login, Sender: a, Fields: lookupFields(ctx)}, Address: a})
+	}, nil
+}
+
+// ldapBackEnd returns a backend that authenticates by LDAP bind.
+func ldapBackEnd(f *config.File, path string, d value.LoginLDAP, secret string) (login.Backend, error) {
+	o := config.LoginDNLookup(d)
+	source, err := lookup.OpenLDAP(lookup.LDAPOptions{
+		Servers: d.Servers, StartTLS: d.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: d.CA,
+		BindDN: d.BindDN, Password: secret, Base: d.Base, Scope: d.Scope, Filter: o.LDAP.Filter, Attributes: o.LDAP.Attributes, Connections: o.Connections,
+	})
+	if err == nil && d.DN != "" {
+		_, _, err = lookup.ExpandDN(d.DN, "x@x")
+	}
+	if err != nil {
+		return nil, f.ErrorAt(path, err.Error())
+	}
+	return login.NewLDAP(source, login.LDAPOptions{DN: d.DN, LoginAttribute: d.LoginAttribute, WindowsDomain: d.WindowsDomain}), nil
+}
+
+// commandBackEnd returns a backend that runs a command as the node's user, who must not be root.
+func commandBackEnd(f *config.File, path string, line []string) (login.Backend, error) {
+	account, err := runas.Lookup(f.User)
+	if err != nil {
+		return nil, f.ErrorAt("user", err.Error())
+	}
+	if account.UID() == 0 {
+		return nil, f.ErrorAt(path, "the command would run as root; set \"user\" at the top level of the configuration to an unprivileged account")
+	}
+	return login.NewCommand(line, func(cmd *exec.Cmd) error { return account.Start(cmd, false) }), nil
+}

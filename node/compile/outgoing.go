@@ -1,0 +1,148 @@
+package compile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/config"
+	"quorumta/delivery/outgoing"
+	"quorumta/dns"
+	"quorumta/policy"
+	"quorumta/security/dkim"
+)
+
+// Keys returns a cache of private signing keys. It logs changed files that cannot be loaded.
+func Keys(log *slog.Logger) *outgoing.Keys {
+	return dkim.NewKeyFileCache(dkim.ParseKey, time.Now, func(path string, err error) {
+		log.Error("failed to reload signing key; still using the previous key", "file", path, "error", err)
+	})
+}
+
+// Outgoing compiles the rewrites, return paths, DKIM and ARC rules for outbound mail. lookup fetches ARC
+// public keys. Keys with constant names are loaded now, and their errors are strict.ConfigErrors.
+func Outgoing(f *config.File, keys *outgoing.Keys, lookup dkim.TXTLookup) (*outgoing.Rules, error) {
+	returns, err := CompileReturnPaths(f)
+	if err != nil {
+		return nil, err
+	}
+	rewrites, err := Rewrites(f)
+	if err != nil {
+		return nil, err
+	}
+	r := &outgoing.Rules{Rewrites: rewrites, Returns: returns}
+	if r.Edits, err = HeaderEdits(f); err != nil {
+		return nil, err
+	}
+	for i := range f.DKIM {
+		d := &f.DKIM[i]
+		s := outgoing.Signer{
+			Name: d.Name, Optional: d.Optional, Sign: d.Headers, Oversign: d.Oversign, Expire: time.Duration(d.Expire),
+			Canon: dkim.CanonPair{Header: dkim.Relaxed, Body: dkim.Relaxed}, OwnAuthorsOnly: !TestsClient(f, d.If),
+		}
+		if d.Staged {
+			s.Staged = &outgoing.Publications{Lookup: publicLookup(f)}
+		}
+		if d.Canon != "" {
+			s.Canon, _ = dkim.ParseCanonPair(d.Canon)
+		}
+		if s.Sign == nil {
+			s.Sign = dkim.DefaultSign()
+		}
+		if s.Oversign == nil {
+			s.Oversign = dkim.DefaultOversign()
+		}
+		texts := signerExpressions{d.If, d.Domain, d.Selector, d.Identity, d.Key}
+		if err := texts.compileInto(f, "dkim["+strconv.Itoa(i)+"]", &s, keys); err != nil {
+			return nil, err
+		}
+		r.Sign = append(r.Sign, s)
+	}
+	for i := range f.ARC {
+		a := &f.ARC[i]
+		s := outgoing.Sealer{
+			Signer: outgoing.Signer{
+				Name: a.Name, Optional: a.Optional, Sign: a.Headers,
+				Canon: dkim.CanonPair{Header: dkim.Relaxed, Body: dkim.Relaxed},
+			},
+			Servers: append([]string{cmp.Or(a.Server, f.Hostname)}, a.Trust...), Lookup: lookup,
+		}
+		if s.Sign == nil { // a seal must survive the headers that the next relay adds
+			s.Sign = append(append([]string{"DKIM-Signature"}, dkim.DefaultOversign()...), dkim.DefaultSign()...)
+		}
+		texts := signerExpressions{a.If, a.Domain, a.Selector, "", a.Key}
+		if err := texts.compileInto(f, "arc["+strconv.Itoa(i)+"]", &s.Signer, keys); err != nil {
+			return nil, err
+		}
+		r.Seal = append(r.Seal, s)
+	}
+	return r, nil
+}
+
+// signerExpressions holds the source text of a signer's expressions.
+type signerExpressions struct{ condition, domain, selector, identity, key string }
+
+// compileInto compiles the expressions into s and loads a key with a constant name. path locates the rule in
+// errors.
+func (e signerExpressions) compileInto(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
+	s.Keys, s.Folder = keys, f.BaseDir(path+".key")
+	groups := outgoing.SignerVariableGroups()
+	var errs [5]error
+	s.If, errs[0] = f.Env().Condition(e.condition, groups...)
+	for i, text := range []struct {
+		expr string
+		into **policy.Text
+	}{{e.domain, &s.Domain}, {e.selector, &s.Selector}, {e.identity, &s.Identity}, {e.key, &s.Key}} {
+		if text.expr != "" {
+			*text.into, errs[i+1] = f.Env().Text(text.expr, groups...)
+		}
+	}
+	if err := errors.Join(errs[:]...); err != nil {
+		return fmt.Errorf("%s (%s): %w", path, s.Name, err)
+	}
+	if name, ok := stringConstant(e.key); ok {
+		if _, err := s.ReadKey(name); err != nil && !(s.Optional && errors.Is(err, fs.ErrNotExist)) {
+			return f.ErrorAt(path+".key", err.Error())
+		}
+	}
+	return nil
+}
+
+// Lookup adapts a resolver for ARC key lookups.
+func Lookup(r *dns.Resolver) dkim.TXTLookup {
+	return func(ctx context.Context, name string) ([]string, error) {
+		records, _, err := r.LookupTXT(ctx, name)
+		if errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) {
+			err = fmt.Errorf("%s: %w", name, dkim.ErrNoRecord)
+		}
+		return records, err
+	}
+}
+
+// publicLookup returns a lookup that bypasses the DNS cache, in which a missing record could stay for minutes.
+func publicLookup(f *config.File) dkim.TXTLookup {
+	return func(ctx context.Context, name string) ([]string, error) {
+		r, err := PublicResolver(f)
+		if err != nil {
+			return nil, err
+		}
+		defer r.Close()
+		return Lookup(r)(ctx, name)
+	}
+}
+
+// stringConstant returns the value of expr if it is a simple quoted string.
+func stringConstant(expr string) (string, bool) {
+	expr = strings.TrimSpace(expr)
+	if len(expr) < 2 || expr[0] != expr[len(expr)-1] || expr[0] != '"' && expr[0] != '\'' {
+		return "", false
+	}
+	inside := expr[1 : len(expr)-1]
+	return inside, !strings.ContainsAny(inside, `"'\`)
+}

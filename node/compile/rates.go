@@ -1,0 +1,135 @@
+package compile
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/strict"
+	"quorumta/config/value"
+	"quorumta/mail"
+	"quorumta/node/lint"
+	"quorumta/policy"
+	"quorumta/policy/table"
+	"quorumta/smtp/rules"
+)
+
+// Rates compiles the inbound rate limits of f.
+func Rates(f *config.File, counters rules.RateCounters, open *rules.ConnectionCounter) (*rules.RateTable, error) {
+	t := &rules.RateTable{Counters: counters, Open: open}
+	for i := range f.Rates {
+		r, err := compileRate(f.Env(), &f.Rates[i])
+		if err != nil {
+			return nil, fmt.Errorf("rate limit %s: %w", f.Rates[i].Name, err)
+		}
+		t.Rates = append(t.Rates, r)
+	}
+	return t, nil
+}
+
+// compileRate compiles one rate limit.
+func compileRate(env *policy.Env, r *value.Rate) (x rules.Rate, err error) {
+	groups := config.RateVariableGroups(r)
+	x = rules.Rate{Name: r.Name, Do: policy.Verdict(r.Do), Reply: mail.Reply(r.Reply), Try: r.DryRun, Skip: r.OnError == "skip"}
+	if x.If, err = env.Condition(r.If, groups...); err != nil {
+		return x, err
+	}
+	if x.Per, err = config.RateKey(env, r); err != nil {
+		return x, fmt.Errorf(`invalid "per" setting: %w`, err)
+	}
+	for _, l := range r.Limits() {
+		text, err := env.Template(l.Text, groups...)
+		if err != nil {
+			return x, fmt.Errorf("%s: %w", l.Key, err)
+		}
+		of := func(f *policy.Input) (rules.RateBound, error) {
+			rendered, err := text.Eval(f)
+			if err != nil {
+				return rules.RateBound{}, err
+			}
+			b, err := l.Parse(rendered)
+			if !text.Constant() { // a constant has been reported by config.File.Warnings
+				err = cmp.Or(err, l.CheckWhole(rendered))
+			}
+			return rules.RateBound(b), err
+		}
+		if text.Constant() {
+			bound, err := of(nil)
+			of = func(*policy.Input) (rules.RateBound, error) { return bound, err }
+		}
+		x.Limits = append(x.Limits, rules.RateLimit{What: rules.Quantity(l.Key), Of: of})
+	}
+	if strings.Contains(r.Reply.Text, "${") {
+		if x.Words, err = env.Template(r.Reply.Text, groups...); err != nil {
+			return x, fmt.Errorf("reply: %w", err)
+		}
+	}
+	return x, nil
+}
+
+// valueLookup matches a template that takes a table's value unchanged. It captures the text before the expression,
+// the table's name, the default value and the text after the expression.
+var valueLookup = regexp.MustCompile("^([^$]*)\\$\\{\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\((?:[^()]|\\([^()]*\\))*?(?:,\\s*['\"]([^'\"]+)['\"])?\\s*\\)\\s*\\}([^$]*)$")
+
+// maxCachedValues limits the valid values of one table that are checked only once.
+const maxCachedValues = 1000
+
+// unusableLimits returns defects for table values that rate limits cannot use.
+func (v *tableReview) unusableLimits() (out []strict.Finding) {
+	f := v.file
+	for i := range f.Rates {
+		r := &f.Rates[i]
+		for _, l := range r.Limits() {
+			m := valueLookup.FindStringSubmatch(l.Text)
+			if m == nil {
+				continue
+			}
+			check := func(text string) error {
+				_, err := l.Parse(m[1] + text + m[4])
+				if err = cmp.Or(err, l.CheckWhole(m[1]+text+m[4])); err != nil {
+					return fmt.Errorf("rate limit %s cannot use this value: %w", r.Name, err)
+				}
+				return nil
+			}
+			if err := check(m[3]); m[3] != "" && err != nil {
+				out = append(out, f.DefectAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error(), m[3]))
+			}
+			out = append(out, v.invalidValues(strings.Trim(m[2], "`"), fmt.Sprintf("limit %q %#v", r.Name, l), check)...)
+		}
+	}
+	return out
+}
+
+// invalidValues returns a defect for each value of the named local table for which check fails. criteria must describe
+// all settings that check depends on.
+func (v *tableReview) invalidValues(name, criteria string, check func(text string) error) (out []strict.Finding) {
+	type key struct{ criteria string }
+	index := slices.IndexFunc(v.file.Lookups, func(l config.Lookup) bool { return l.Name == name })
+	find := func(t table.Table) []lint.TableProblem { return findInvalidValues(t, check) }
+	for path, problems := range table.Derive(v.Lookup(name), key{criteria}, find) {
+		for _, p := range problems {
+			p.TablePosition = lint.LookupPosition(index, path, p.Line)
+			out = append(out, v.locate(p))
+		}
+	}
+	return out
+}
+
+// findInvalidValues returns the values for which check fails. Their positions have only a line.
+func findInvalidValues(t table.Table, check func(text string) error) (found []lint.TableProblem) {
+	valid := map[string]bool{} // a large table usually has few distinct values
+	for a := range table.Values(t) {
+		if valid[a.Text] {
+			continue
+		}
+		if err := check(a.Text); err != nil {
+			found = append(found, lint.TableProblem{TablePosition: lint.TablePosition{Line: a.Line}, Message: err.Error(), Entry: a.Key + " " + a.Text, Harmful: true})
+		} else if len(valid) < maxCachedValues {
+			valid[a.Text] = true
+		}
+	}
+	return found
+}

@@ -1,0 +1,146 @@
+package compile
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"quorumta/config"
+	"quorumta/config/strict"
+	"quorumta/delivery/route/aliases"
+	"quorumta/node/lint"
+	"quorumta/policy"
+	"quorumta/policy/table"
+)
+
+// ReviewTables returns the findings about the entries of tables, lists, networks and alias files, ordered by position.
+// It parses each file once. opened, which may be nil or discarded, supplies the tables of f that are already loaded.
+func ReviewTables(f *config.File, opened *Opened) []strict.Finding {
+	v := newTableReview(f, opened)
+	found := slices.Concat(v.aliasFindings(true), v.includedFindings(), v.tableFindings(true), v.hashFindings())
+	for _, p := range lint.CheckTables(f, v.analyzer, v) {
+		found = append(found, v.locate(p))
+	}
+	return onePerLine(found)
+}
+
+// UnusableEntries returns the findings about entries of tables and alias files that a node cannot apply as they are
+// written. It omits those that no mail server would act on, such as duplicate keys.
+func UnusableEntries(f *config.File) (lines []string) {
+	v := newTableReview(f, nil)
+	for _, x := range onePerLine(slices.Concat(v.tableFindings(false), v.aliasFindings(false), v.includedFindings(), v.hashFindings())) {
+		lines = append(lines, x.String())
+	}
+	return lines
+}
+
+// onePerLine sorts findings by position, and keeps only the first defect about each line of a file, or else the first
+// warning. Several lookups or routers may read the same file.
+func onePerLine(found []strict.Finding) []strict.Finding {
+	rank := map[bool]int{true: 0, false: 1}
+	slices.SortStableFunc(found, func(a, b strict.Finding) int {
+		if order := cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line); order != 0 {
+			return order
+		}
+		return rank[a.Harmful] - rank[b.Harmful]
+	})
+	found = slices.CompactFunc(found, func(a, b strict.Finding) bool {
+		return a.InTable && a.Line > 0 && a.Line == b.Line && a.File == b.File
+	})
+	return strict.DistinctFindings(found)
+}
+
+// locate converts a problem to a finding.
+func (v *tableReview) locate(p lint.TableProblem) strict.Finding {
+	if !p.Inline {
+		return lineFinding(p.Source, p.Line, p.Entry, p.Message, p.Harmful)
+	}
+	x := v.file.FindingAt(p.Source, fmt.Sprintf("pair %d: %s", p.Line, p.Message), p.Entry)
+	x.Harmful = p.Harmful
+	return x
+}
+
+// lineFinding returns a finding about a line of a table file, or about the whole file if line is 0. entry identifies the
+// line. The key omits the directory, because a node reads the same file from several copies.
+func lineFinding(path string, line int, entry, message string, harmful bool) strict.Finding {
+	return strict.Finding{
+		ConfigError: strict.ConfigError{File: path, Line: line, Message: message},
+		Harmful:     harmful, InTable: true, Key: strict.NewFindingKey(filepath.Base(path), entry, strconv.FormatBool(harmful)),
+	}
+}
+
+// tableReview loads the tables and alias files of a configuration on first use. It implements lint.TableFiles.
+type tableReview struct {
+	file     *config.File
+	analyzer *policy.Analyzer
+	// tables is indexed like Directories.open, and aliasFiles by path.
+	tables     map[string]table.Table
+	aliasFiles map[string]aliasFile
+}
+
+// aliasFile is an alias file and its errors. table is nil if the file is unusable.
+type aliasFile struct {
+	table  *aliases.Table
+	errors []strict.Finding
+}
+
+// newTableReview returns a tableReview that reuses the table files in opened, which may be nil.
+func newTableReview(f *config.File, opened *Opened) *tableReview {
+	v := &tableReview{file: f, analyzer: f.Env().NewAnalyzer(), tables: map[string]table.Table{}, aliasFiles: map[string]aliasFile{}}
+	if opened == nil {
+		return v
+	}
+	for key, x := range opened.next {
+		if x.table.Here != nil && x.closer == nil {
+			v.tables[key] = x.table.Here
+		}
+	}
+	return v
+}
+
+// Lookup implements lint.TableFiles.
+func (v *tableReview) Lookup(name string) table.Table {
+	l := findLookup(v.file, name)
+	if l == nil || (l.File == "" && l.Pairs == nil) {
+		return nil
+	}
+	return v.open("lookups."+name, l, false)
+}
+
+// List implements lint.TableFiles.
+func (v *tableReview) List(name string) table.Table {
+	return v.open("lists."+name, &config.Lookup{File: v.file.Lists[name].File}, true)
+}
+
+// open is like openLocalTable, but returns nil after an error, which the dry run reports.
+func (v *tableReview) open(key string, l *config.Lookup, single bool) table.Table {
+	if _, known := v.tables[key]; !known {
+		t, err := openLocalTable(v.file.Memo(), l, single)
+		if err != nil {
+			t = nil
+		}
+		v.tables[key] = t
+	}
+	return v.tables[key]
+}
+
+// Aliases implements lint.TableFiles.
+func (v *tableReview) Aliases(path string) *aliases.Table {
+	x, known := v.aliasFiles[path]
+	if known {
+		return x.table
+	}
+	files := aliases.Files{Now: time.Now, Memo: v.file.Memo(), Told: func(path string, errs []aliases.LineProblem) {
+		x.errors = append(x.errors, aliasLineFindings(path, errs)...)
+	}}
+	t, err := files.Table(path)
+	if err != nil {
+		x.errors = append(x.errors, unreadableAliases(path, err))
+	}
+	x.table = t
+	v.aliasFiles[path] = x
+	return t
+}

@@ -1,0 +1,177 @@
+package domaincheck
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"quorumta/admin/api"
+	"quorumta/dns"
+)
+
+// inheritance is what a name gets from a wildcard. The zero value means that no wildcard covers the name.
+type inheritance struct {
+	// alias is the target of a wildcard CNAME record. records are then those of the target.
+	alias   string
+	records []dns.Record
+}
+
+// isCovered reports whether a wildcard covers the name.
+func (h inheritance) isCovered() bool { return h.alias != "" || len(h.records) > 0 }
+
+// copyTo returns the wildcard's own records under another name.
+func (h inheritance) copyTo(name string) []dns.Record {
+	if h.alias != "" {
+		return []dns.Record{dns.NewRecord(name, "CNAME", h.alias+".")}
+	}
+	return renamed(h.records, name)
+}
+
+// renamed returns copies of records under another name.
+func renamed(records []dns.Record, name string) (all []dns.Record) {
+	for _, r := range records {
+		if r.Type == "MX" { // name compression can give the host the letter case of the query
+			r.Value = strings.ToLower(r.Value)
+		}
+		all = append(all, dns.NewRecord(name, r.Type, r.Value))
+	}
+	return all
+}
+
+// inherited returns what name gets from a wildcard. The result is the same throughout the check.
+func (c *checker) inherited(ctx context.Context, name string) (inheritance, error) {
+	c.mu.Lock()
+	find := c.inheritances[name]
+	if find == nil {
+		find = sync.OnceValues(func() (inheritance, error) { return c.findInheritance(ctx, name) })
+		c.inheritances[name] = find
+	}
+	c.mu.Unlock()
+	return find()
+}
+
+// findInheritance looks up the alias and records that name gets from a DNS wildcard. The result is empty if no
+// wildcard covers the name.
+func (c *checker) findInheritance(ctx context.Context, name string) (h inheritance, err error) {
+	// describe returns the records of a name as comparable text, and saves the target of a CNAME in h.
+	describe := func(other string) (string, error) {
+		alias, err := c.resolver.LookupCNAME(ctx, other)
+		switch {
+		case err == nil:
+			h.alias = alias.Name
+			return "CNAME " + alias.Name, nil
+		case isFailure(err):
+			return "", err
+		case errors.Is(err, dns.ErrNotFound):
+			return "", nil
+		}
+		records, err := c.lookUpAll(ctx, other)
+		return strings.Join(slices.Sorted(slices.Values(values(records))), "\n"), err
+	}
+	covered, err := dns.IsFromWildcard(name, describe)
+	if !covered {
+		return inheritance{}, err
+	}
+	h.records, err = c.lookUpAll(ctx, name)
+	return h, err
+}
+
+// lookUpAll returns the records that mail servers and browsers can find under name.
+func (c *checker) lookUpAll(ctx context.Context, name string) (all []dns.Record, err error) {
+	for _, kind := range []string{"A", "AAAA", "MX", "TXT", "TLSA", "CAA"} {
+		records, _, err := c.resolver.LookupRecords(ctx, name, kind)
+		if isFailure(err) {
+			return nil, err
+		}
+		all = append(all, renamed(records, name)...)
+	}
+	return all, nil
+}
+
+// lookUp is like LookupRecords, but attributes records that come from a wildcard to name itself. A correction is
+// then proposed for that name, and never for the wildcard or its target, on which other names depend.
+func (c *checker) lookUp(ctx context.Context, name, kind string) ([]dns.Record, dns.Origin, error) {
+	records, origin, err := c.resolver.LookupRecords(ctx, name, kind)
+	if isFailure(err) {
+		return nil, origin, err
+	}
+	h, probeErr := c.inherited(ctx, name)
+	if probeErr != nil {
+		return nil, origin, probeErr
+	}
+	if h.isCovered() {
+		origin.Name = name
+		records = renamed(records, name)
+	}
+	return records, origin, err
+}
+
+// preserveInherited completes the findings for names that a wildcard covers. A wildcard stops applying to a name
+// once there is any record at or below it, so what the name still needs must be copied.
+func (c *checker) preserveInherited(ctx context.Context) error {
+	var added, removed []api.DNSRecord
+	for _, f := range c.findings {
+		added = append(added, f.Add...)
+		removed = append(removed, f.Remove...)
+	}
+	for i, f := range c.findings {
+		var copies, existing []dns.Record
+		for _, r := range f.Add {
+			for name := r.Name; ; name = parentOf(name) {
+				h, err := c.inherited(ctx, name)
+				if err != nil {
+					return err
+				}
+				if !h.isCovered() {
+					break
+				}
+				copies = append(copies, h.stillNeeded(name, added, removed)...)
+			}
+		}
+		for _, r := range f.Remove {
+			h, err := c.inherited(ctx, r.Name)
+			if err != nil {
+				return err
+			}
+			if !h.isCovered() {
+				existing = append(existing, dns.Record(r))
+			}
+		}
+		f.Remove = nil
+		if len(copies) > 0 {
+			f = f.advise("A new name hides the zone's wildcard, so the report also copies the records that come from it. Add them together, and keep the copies up to date.")
+		}
+		c.findings[i] = f.replace(existing, copies...)
+	}
+	return nil
+}
+
+// stillNeeded returns the records that take the wildcard's place once name exists, given all changes of the report.
+func (h inheritance) stillNeeded(name string, added, removed []api.DNSRecord) []dns.Record {
+	gets := map[string]bool{}
+	for _, r := range added {
+		if r.Name == name {
+			gets[r.Type] = true
+		}
+	}
+	kept := slices.DeleteFunc(slices.Clone(h.records), func(r dns.Record) bool { return slices.Contains(removed, api.DNSRecord(r)) })
+	switch {
+	case strings.HasPrefix(name, "_domainkey.") && slices.ContainsFunc(kept, isUsableKey):
+		return h.copyTo("*." + name)
+	case strings.Contains("."+name, "._"): // such a name serves only one purpose (RFC 8552)
+		return slices.DeleteFunc(kept, func(r dns.Record) bool { return r.Type != "TLSA" || !gets["TLSA"] })
+	case gets["A"] || gets["AAAA"]: // it becomes a node's own name
+		return slices.DeleteFunc(kept, func(r dns.Record) bool { return r.Type == "A" || r.Type == "AAAA" })
+	case len(gets) == 0:
+		kept = h.copyTo(name)
+	}
+	return append(kept, h.copyTo("*."+name)...)
+}
+
+// parentOf returns name without its first label.
+func parentOf(name string) string {
+	_, parent, _ := strings.Cut(name, ".")
+	return parent
+}

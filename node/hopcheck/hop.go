@@ -1,0 +1,67 @@
+package hopcheck
+
+import (
+	"slices"
+
+	"quorumta/admin/api"
+	"quorumta/delivery/route"
+	"quorumta/delivery/site"
+	"quorumta/mail"
+)
+
+// maxDetailBytes limits the text of a step.
+const maxDetailBytes = 1000
+
+// hop is the test of one next hop. It is used by one goroutine at a time.
+type hop struct {
+	api.HopTest
+	// target is nil if routing has already decided the result.
+	target    *route.Target
+	suspended bool
+	// Recipient n of m is offered to the hop, with the routers' handling. If m is nil, the test ends after the login.
+	m        *message
+	n        uint32
+	handling mail.Handling
+	// failure is set if the stage failedAt has failed.
+	failure  *site.Failure
+	failedAt api.TestStage
+}
+
+// newHop returns a hop without steps for recipient n of m.
+func newHop(m *message, n uint32, router string) *hop {
+	return &hop{HopTest: api.HopTest{Recipient: m.Recipients[n].Address.String(), Router: router}, m: m, n: n}
+}
+
+// add records a step.
+func (h *hop) add(stage api.TestStage, result api.TestResult, detail string) {
+	h.Steps = append(h.Steps, api.TestStep{Stage: stage, Result: result, Detail: mail.Printable(detail[:min(len(detail), maxDetailBytes)])})
+	h.Result = h.Result.And(result)
+}
+
+// fail records a failed step.
+func (h *hop) fail(stage api.TestStage, f *site.Failure) {
+	h.failure = f
+	h.failedAt = stage
+	h.add(stage, api.TestFailed, describeReply(f.Reply))
+}
+
+// failWith records a step that has failed on this node, and returns h.
+func (h *hop) failWith(stage api.TestStage, reason string) *hop {
+	h.fail(stage, &site.Failure{Reply: mail.Reply{Text: reason}})
+	return h
+}
+
+// passed reports whether the test has got through a stage.
+func (h *hop) passed(stage api.TestStage) bool {
+	return slices.ContainsFunc(h.Steps, func(s api.TestStep) bool {
+		return s.Stage == stage && (s.Result == api.TestOK || s.Result == api.TestSkipped)
+	})
+}
+
+// describeReply returns a server's reply, or the text of a local error.
+func describeReply(r mail.Reply) string {
+	if r.Code == 0 {
+		return r.Text
+	}
+	return r.String()
+}

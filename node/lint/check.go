@@ -1,0 +1,80 @@
+package lint
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/strict"
+	"quorumta/policy"
+)
+
+// MERGED(conditioncheck) finds the parts of a valid configuration's expressions that cannot work as written.
+// These are tests that never match, names that nothing defines, list entries that no test can find, and policy rules
+// that an earlier rule makes unreachable. Each finding gives a spelling that works.
+//
+// It reads no table and evaluates no rule. If an expression could be meant as written, it says nothing. A finding is a
+// defect if the expression protects mail or decides where it goes.
+
+// ConditionOptions holds what the configuration file does not tell.
+type ConditionOptions struct {
+	// ImplicitListeners are the values of client.listener that no entry of listeners defines.
+	ImplicitListeners []string
+	// HasPeers is set if other nodes, which may have listeners of their own, use the same rules.
+	HasPeers bool
+}
+
+// conditionFinding is a mistake in the value at a key path.
+type conditionFinding struct {
+	path, message string
+	// subject is the part of the value that is mistaken.
+	subject string
+	harmful bool
+}
+
+// expressionError is a part of an expression that does not work.
+type expressionError struct {
+	message, subject string
+	// negated is set if the condition is true for more mail because of it.
+	negated bool
+	// mayBeIntended is set if it is never a defect.
+	mayBeIntended bool
+}
+
+// CheckConditions returns the findings about the expressions of f, which z analyzes.
+func CheckConditions(f *config.File, z *policy.Analyzer, o ConditionOptions) (all []strict.Finding) {
+	for _, x := range conditionFindings(f, z, o) {
+		located := f.FindingAt(x.path, x.message, "condition", x.subject)
+		located.Harmful = x.harmful
+		all = append(all, located)
+	}
+	return all
+}
+
+// conditionFindings implements CheckConditions.
+func conditionFindings(f *config.File, z *policy.Analyzer, o ConditionOptions) (all []conditionFinding) {
+	defined := newDefinitions(f, o)
+	uses := routerListUses(f)
+	for _, e := range f.Expressions() {
+		s := analyzedExpression{z.Analyze(e.Text), e.Text}
+		stakes := defined.stakesOf(e.Path, z)
+		if s.IsFalse() {
+			stakes = roleTuning
+		}
+		for _, m := range slices.Concat(s.literalProblems(), s.conflicts(), defined.problems(e.Path, s)) {
+			harmful := !m.mayBeIntended && (stakes == roleProtecting || (stakes == rolePermitting && m.negated))
+			all = append(all, conditionFinding{e.Path, m.message, m.subject, harmful})
+		}
+		for _, use := range s.TableUses {
+			if list, ok := strings.CutPrefix(use.Table, "lists."); ok {
+				uses[list] = append(uses[list], listUse{newOperand(use.Key), stakes})
+			}
+		}
+	}
+	return slices.Concat(slices.Compact(all), listFindings(f, uses), orderFindings(f, z))
+}
+
+// every reports whether all elements of a list satisfy f.
+func every[T any](list []T, f func(T) bool) bool {
+	return !slices.ContainsFunc(list, func(x T) bool { return !f(x) })
+}

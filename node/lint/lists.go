@@ -1,0 +1,105 @@
+package lint
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/mail"
+)
+
+// listUse is a test of an operand against a named list.
+type listUse struct {
+	operand
+	stakes expressionRole
+}
+
+// routerListUses returns the tests that settings other than expressions make against each named list.
+func routerListUses(f *config.File) map[string][]listUse {
+	uses := map[string][]listUse{}
+	for i := range f.Routers {
+		if mx := f.Routers[i].MX; mx != nil {
+			for _, name := range slices.Concat(mx.MXDomains, mx.MXFailDomains, mx.FailDeferDomains) {
+				uses[name] = append(uses[name], listUse{variableOperand("rcpt.domain"), roleTuning})
+			}
+		}
+	}
+	return uses
+}
+
+// listFindings returns the entries of inline lists that none of the tests in uses can match.
+func listFindings(f *config.File, uses map[string][]listUse) (all []conditionFinding) {
+	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
+		var operands []operand
+		for _, use := range uses[name] {
+			if !slices.Contains(operands, use.operand) {
+				operands = append(operands, use.operand)
+			}
+		}
+		matters := slices.ContainsFunc(uses[name], func(use listUse) bool { return use.stakes != roleTuning })
+		holdsNames := every(operands, func(o operand) bool {
+			return o.kind() != kindOther && o.kind() != kindFileName && o.kind() != kindLogin
+		})
+		for i, entry := range f.Lists[name].List {
+			x := conditionFinding{path: fmt.Sprintf("lists.%s[%d]", name, i), subject: entry, harmful: matters}
+			problem := entryProblem(strings.TrimSpace(entry), operands)
+			if reason := mail.SyntaxProblem(entry); reason != "" && strings.TrimSpace(entry) != "<>" { // the null sender
+				problem = "can never match an address, domain or name: " + reason
+				x.harmful = matters && holdsNames && hasWord(entry) && !strings.HasPrefix(entry, "[") && !isNormalizedAway(entry)
+			}
+			if problem != "" {
+				x.message = fmt.Sprintf("lists.%s: %q %s", name, entry, problem)
+				all = append(all, x)
+			}
+		}
+	}
+	return all
+}
+
+// isNormalizedAway reports whether the comparison ignores what makes an entry malformed, such as a soft hyphen in a domain.
+func isNormalizedAway(entry string) bool { return mail.SyntaxProblem(mail.Fold(entry)) == "" }
+
+// entryProblem explains why an entry matches none of the operands that are tested against its list, or returns "".
+func entryProblem(entry string, operands []operand) string {
+	if !hasWord(entry) || mail.SyntaxProblem(entry) != "" { // listFindings reports the latter
+		return ""
+	}
+	only := func(is func(operand) bool) bool {
+		return len(operands) > 0 && every(operands, is)
+	}
+	hasKind := func(k operandKind) func(operand) bool { return func(o operand) bool { return o.kind() == k } }
+	tested := variableOperand("sender")
+	if len(operands) > 0 && operands[0].kind() != kindOther {
+		tested = operands[0]
+	}
+	rest, isSubtree := strings.CutPrefix(strings.TrimPrefix(entry, "*"), ".")
+	if !isSubtree {
+		rest = entry
+	}
+	local, domain, hasAt := strings.Cut(rest, "@")
+	isPattern := strings.HasPrefix(local, "*") || strings.HasSuffix(local, "*") || strings.Contains(domain, "*") || (!hasAt && strings.Contains(local, "*"))
+	switch {
+	case only(hasKind(kindExtension)) && strings.Contains(entry, "."):
+		return fmt.Sprintf("never matches, because an extension is what follows the last dot; write %q", entry[strings.LastIndexByte(entry, '.')+1:])
+	case isPattern && (hasAt || only(func(o operand) bool { return o.kind() != kindOther })):
+		if tested.isDomainName() && local == "*" && hasAt {
+			return fmt.Sprintf(`never matches, because the only wildcard in a list is a leading "*."; write %q`, domain)
+		}
+		return `never matches, because the only wildcard in a list is a leading "*."; remove it, and let the condition also test ` + wildcardCorrection(tested, entry)
+	case isSubtree:
+	case only(hasKind(kindAddress)) && (local == "" || (hasAt && domain == "")):
+		return wholeAddressesMessage + wildcardCorrection(tested, entry)
+	case only(hasKind(kindAddress)) && !hasAt && strings.Contains(entry, "."):
+		return wholeAddressesMessage + wildcardCorrection(tested, "@"+entry) + ", or keep it and test the list against " + tested.part("domain") + " too"
+	case only(hasKind(kindDomain)) && hasAt && local != "":
+		return "never matches, because the list is tested only against domains; test it against " + tested.address() + " too"
+	case only(hasKind(kindLocal)) && hasAt && local != "":
+		return "never matches, because the list is tested only against local parts; test it against " + tested.address() + " too"
+	}
+	return ""
+}
+
+// wholeAddressesMessage explains why an entry that is only a part of an address is never found.
+const wholeAddressesMessage = "never matches, because the list is tested only against whole addresses; remove it, and let the condition also test "

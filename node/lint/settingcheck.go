@@ -1,0 +1,141 @@
+// Package lint finds settings of a valid configuration that cannot work as they are written: entries that an
+// earlier entry hides, and settings that another setting, or a missing one, makes ineffective.
+//
+// It reads no file and queries no table. If the result depends on a table or on another node's own settings, it reports
+// nothing, because a false warning teaches administrators to ignore the true ones. A finding is a defect if mail is lost,
+// misrouted or exposed, or a protection cannot work. It is only a warning if mail merely waits, if a limit or schedule
+// differs, or if the setting may be intended.
+package lint
+
+import (
+	"fmt"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/config/strict"
+	"quorumta/internal/lazyregexp"
+	"quorumta/policy"
+)
+
+// settingFinding describes one setting that cannot work.
+type settingFinding struct {
+	// path is the key path, such as "routers[2].tls".
+	path string
+	// message says what happens instead, and how to correct it.
+	message string
+	// identity tells it from other findings at the same path.
+	identity string
+	harmful  bool
+}
+
+// settingChecker collects the findings of one configuration.
+type settingChecker struct {
+	*config.File
+	analyzer *policy.Analyzer
+	found    []settingFinding
+	// hops lists the next hops of all routers, and texts all string values of the configuration.
+	hops  []routerHop
+	texts []schema.Value
+	// expressions lists all expressions, also those in templates.
+	expressions []config.Expression
+	// jumpTargets holds the names of the routers at which routing can start or continue.
+	jumpTargets map[string]bool
+}
+
+// newSettingChecker returns a checker without findings.
+func newSettingChecker(f *config.File, z *policy.Analyzer) *settingChecker {
+	c := &settingChecker{File: f, analyzer: z, hops: listHops(f), expressions: f.Expressions(), jumpTargets: map[string]bool{}}
+	schema.Visit(config.Schema(), f, func(v schema.Value) {
+		if v.Text != "" {
+			c.texts = append(c.texts, v)
+		}
+	})
+	for i := range f.Routers {
+		c.jumpTargets[f.Routers[i].PassRouter] = true
+		c.jumpTargets[f.Routers[i].RedirectRouter] = true
+	}
+	return c
+}
+
+// CheckSettings returns the findings for a configuration that has passed validation. z analyzes its expressions.
+func CheckSettings(f *config.File, z *policy.Analyzer) []strict.Finding {
+	c := newSettingChecker(f, z)
+	c.checkAll()
+	return c.locate()
+}
+
+// locate returns the findings with their positions.
+func (c *settingChecker) locate() (all []strict.Finding) {
+	for _, x := range c.found {
+		located := c.FindingAt(x.path, x.message, x.identity)
+		located.Harmful = x.harmful
+		all = append(all, located)
+	}
+	return all
+}
+
+// checkAll runs every check.
+func (c *settingChecker) checkAll() {
+	c.checkOrder()
+	c.checkRouters()
+	c.checkTransports()
+	c.checkCredentials()
+	c.checkSites()
+	c.checkRewrites()
+	c.checkHeaderEdits()
+	c.checkInbound()
+	c.checkSchedules()
+	c.checkServices()
+	c.checkQuotes()
+}
+
+// typographicQuotes matches a value in quotation marks that YAML does not remove.
+var typographicQuotes = lazyregexp.New(`(?s)^[“„‘‚].*[”“’‘]$`)
+
+// checkQuotes warns about values that include their quotation marks. It does not repeat them, since they may be secret.
+func (c *settingChecker) checkQuotes() {
+	for _, v := range c.texts {
+		if typographicQuotes.MatchString(v.Text) && !strings.HasPrefix(v.Path, "lists.") { // list entries have their own warning
+			c.warn(v.Path, `the typographic quotes are part of the value of %s; replace them with plain ones (" or ')`, v.Path)
+		}
+	}
+}
+
+// warn adds a warning.
+func (c *settingChecker) warn(path, format string, args ...any) {
+	c.report(false, path, "", format, args...)
+}
+
+// refuse adds a defect.
+func (c *settingChecker) refuse(path, format string, args ...any) {
+	c.report(true, path, "", format, args...)
+}
+
+// report adds a finding. Its identity consists of format and subject, but not of args, which may name other entries.
+func (c *settingChecker) report(harmful bool, path, subject, format string, args ...any) {
+	c.found = append(c.found, settingFinding{path, fmt.Sprintf(format, args...), format + subject, harmful})
+}
+
+// settingKey is the name of a setting, and whether the configuration sets it.
+type settingKey struct {
+	name  string
+	isSet bool
+}
+
+// warnIgnored adds a warning for each of the keys below path that is set. reason completes "KEY has no effect".
+func (c *settingChecker) warnIgnored(path, reason string, keys ...settingKey) {
+	c.reportIgnored(false, path, reason, keys...)
+}
+
+// reportIgnored is like warnIgnored, but the findings are defects if harmful is set.
+func (c *settingChecker) reportIgnored(harmful bool, path, reason string, keys ...settingKey) {
+	for _, k := range keys {
+		if k.isSet {
+			c.report(harmful, path+"."+k.name, "", "%q has no effect %s", k.name, reason)
+		}
+	}
+}
+
+// entryPath returns the key path of an entry of a list.
+func entryPath(list string, i int) string { return fmt.Sprintf("%s[%d]", list, i) }

@@ -1,0 +1,322 @@
+package oauth
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/cluster/control"
+	"quorumta/delivery/egress"
+)
+
+const (
+	// checkInterval is the longest interval between reads of a client's files. pollInterval is the retry
+	// interval while waiting for another node or after an error, and the minimum time between two tokens.
+	checkInterval = 10 * time.Second
+	pollInterval  = time.Second
+	// A lease is respected for leaseDuration. Its request starts within leaseStartWindow or not at all.
+	leaseStartWindow = 10 * time.Second
+	leaseDuration    = leaseStartWindow + egress.OAuthTimeout + 5*time.Second
+	// After a failed request all nodes back off exponentially from minBackoff to maxBackoff. As the token
+	// nears expiry the pause shrinks again, down to expiryBackoff.
+	minBackoff    = time.Second
+	expiryBackoff = 5 * time.Second
+	maxBackoff    = time.Minute
+	// retestInterval is how often a node retries changed credentials that have failed while others' work.
+	retestInterval = 5 * time.Minute
+	// logDelay is how long an error from the cluster must persist to be logged. A restarted node cannot read
+	// its token until it has caught up.
+	logDelay = 5 * time.Second
+	// stopGrace is how long a stopping node may take to finish a request and save its result.
+	stopGrace = 5 * time.Second
+)
+
+// status is the part of a client's state that other goroutines can read.
+type status struct {
+	// record comes from the store with this name.
+	record
+	store string
+	// unreadable is the error from the client's files, and lastErr the error from the cluster.
+	unreadable, lastErr error
+	// rejected is the Serial of a token that a next hop rejected on this node. retry skips the backoff.
+	rejected uint64
+	retry    bool
+	// testError is the error that this node's changed credentials got. It remains even if another node renews
+	// the token.
+	testError string
+}
+
+// problem returns why the token cannot be renewed, or "".
+func (s *status) problem() string {
+	if err := cmp.Or(s.unreadable, s.lastErr); err != nil {
+		return err.Error()
+	}
+	return cmp.Or(s.Error, s.testError)
+}
+
+// client keeps one OAuth token fresh.
+type client struct {
+	*Keeper
+	name     string
+	settings egress.OAuthClient
+	wake     chan struct{}
+
+	// store, lease and leaseAt belong to run. store is nil until the files have been read. lease is the unused
+	// lease last requested, at leaseAt.
+	store   *store
+	lease   lease
+	leaseAt time.Time
+	// digest and testAt also belong to run. digest identifies the credentials last read. Unless they are known
+	// to work, testAt is when to request a token with them; otherwise it is zero.
+	digest string
+	testAt time.Time
+
+	// own is the token from ownToken, which is renewed at ownDue. ownLock guards both.
+	own     record
+	ownDue  time.Time
+	ownLock chan struct{}
+
+	statusMu sync.Mutex // guards the rest
+	status   status
+	updated  chan struct{} // closed and replaced on each update
+}
+
+// newClient returns a client for one token. It does nothing until run is called.
+func newClient(k *Keeper, name string, settings egress.OAuthClient) *client {
+	return &client{Keeper: k, name: name, settings: settings, wake: make(chan struct{}, 1), updated: make(chan struct{}), ownLock: make(chan struct{}, 1)}
+}
+
+// run renews the token as needed until ctx ends.
+func (c *client) run(ctx context.Context) {
+	work, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, giveUp) })()
+	var failingSince time.Time
+	logged := false
+	for ctx.Err() == nil {
+		changed, start := c.o.Cluster.MapChanged(), time.Now()
+		wait, err := c.step(ctx, work)
+		if errors.Is(err, control.ErrVersionConflict) {
+			err = nil // another node was faster
+		}
+		c.updateStatus(func(s *status) { s.lastErr = err })
+		switch {
+		case err == nil, errors.Is(err, control.ErrBootstrapping):
+			failingSince, logged = time.Time{}, false
+		case failingSince.IsZero():
+			failingSince = start
+		case !logged && time.Since(failingSince) >= logDelay && ctx.Err() == nil:
+			c.o.Log.Warn("OAuth token renewal is temporarily unavailable", "token", c.name, "error", err)
+			logged = true
+		}
+		timer := time.NewTimer(min(wait, checkInterval))
+		select {
+		case <-changed:
+		case <-c.wake:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+	}
+}
+
+// step performs the next step of renewal and returns the time until the next one. A token request and the
+// saving of its result use work; everything else uses ctx.
+func (c *client) step(ctx, work context.Context) (wait time.Duration, err error) {
+	credentials, unreadable := c.settings.Load()
+	if unreadable == nil && (c.store == nil || c.store.name != credentials.Name()) {
+		c.store = openStore(&c.o, credentials.Name())
+		c.updateStatus(func(s *status) { s.rejected = 0 })
+	}
+	c.updateStatus(func(s *status) { s.unreadable = unreadable })
+	if c.store == nil {
+		return pollInterval, nil
+	}
+	err = c.store.read(ctx)
+	c.publish()
+	switch {
+	case err != nil:
+		return pollInterval, err
+	case c.store.unsaved != nil:
+		return pollInterval, c.store.save(work)
+	case unreadable != nil:
+		return pollInterval, nil
+	}
+	c.scheduleTest(credentials.Digest())
+	if (c.lease != lease{}) && c.lease == c.store.committed.Turn && time.Since(c.leaseAt) < leaseStartWindow {
+		c.lease = lease{}
+		result := c.requestToken(work, credentials, c.store.committed)
+		c.finishTest(result.Error)
+		c.store.stageResult(result)
+		c.publish()
+		return pollInterval, c.store.save(work)
+	}
+	s, _ := c.currentStatus()
+	r := c.store.committed
+	r.Rejected = r.Rejected || s.rejected != 0 && s.rejected == r.Serial
+	if wait := c.untilDue(&r, s.retry); wait > 0 {
+		return wait, nil
+	}
+	return pollInterval, c.acquireLease(ctx, r)
+}
+
+// scheduleTest makes the token due if the credentials have changed, so that a mistake is reported while the old
+// token still has time left. Credentials that obtained the current token need no test.
+func (c *client) scheduleTest(digest string) {
+	r := &c.store.committed
+	changed := digest != c.digest
+	switch {
+	case digest == r.Credentials, c.digest == "" && r.Credentials == "":
+		c.finishTest("")
+	case changed:
+		c.testAt = time.Now()
+		c.updateStatus(func(s *status) { s.testError = "" })
+	}
+	if changed && c.digest != "" { // not at startup, or a crash loop would bypass the backoff
+		c.updateStatus(func(s *status) { s.retry = true })
+	}
+	c.digest = digest
+}
+
+// finishTest records the result of a pending test of the credentials. failure is "" if they work.
+func (c *client) finishTest(failure string) {
+	if c.testAt.IsZero() {
+		return
+	}
+	c.testAt = time.Time{}
+	if failure != "" {
+		c.testAt = time.Now().Add(retestInterval)
+	}
+	c.updateStatus(func(s *status) { s.testError = failure })
+}
+
+// publish copies the newest record to the status. The cluster's record may lag briefly after this node has
+// saved one.
+func (c *client) publish() {
+	r, name := c.store.newest(), c.store.name
+	c.updateStatus(func(s *status) {
+		if r.Serial >= s.Serial || name != s.store {
+			s.record, s.store = r, name
+		}
+		s.retry = s.retry && r.Error != ""
+	})
+}
+
+// untilDue returns how long this node should wait before requesting a turn. Zero or less means now.
+func (c *client) untilDue(r *record, retry bool) time.Duration {
+	age, now := time.Since(c.store.seen), c.o.Now()
+	switch {
+	case r.Turn != lease{}:
+		// A node that seems dead may only be slow, and a refresh token may be single-use. Take over its turn
+		// early only if mail would otherwise be delayed.
+		urgent := r.Rejected || r.Expires.Sub(now) < 2*leaseDuration
+		restarted := r.Turn.Node == c.o.Name && r.Turn.Process != c.process
+		if restarted || r.Turn == c.lease || urgent && r.Turn.Node != c.o.Name && !c.o.Alive(r.Turn.Node) {
+			return 0
+		}
+		return min(leaseDuration-age, pollInterval)
+	case r.Error != "" && retry:
+		return 0
+	case r.Error != "" && r.FailedAt == c.o.Name:
+		return r.Pause + r.Pause/4 - age // let others go first, in case the problem is local
+	case r.Error != "":
+		return r.Pause - age
+	case r.Rejected || r.Access == "", !c.testAt.IsZero() && !time.Now().Before(c.testAt):
+		return 0
+	}
+	half, elapsed := r.Expires.Sub(r.Requested)/2, now.Sub(r.Requested)
+	// The token is at least as old as the record, even if it was requested under a clock that was far ahead.
+	// Small differences are ignored, or the node with the slowest clock would renew as early as the others.
+	if age-elapsed > half/2 {
+		elapsed = age
+	}
+	return max(half-elapsed, pollInterval-age)
+}
+
+// acquireLease tries to write this node's turn into the record. The next step sees whether it won.
+func (c *client) acquireLease(ctx context.Context, r record) error {
+	if err := c.o.Cluster.Map().CheckItemsSupported(); err != nil {
+		return err
+	}
+	// The last requested turn may be committed but not yet visible in the map.
+	if c.lease == (lease{}) || c.lease == r.Turn || time.Since(c.leaseAt) >= leaseStartWindow {
+		c.lease, c.leaseAt = lease{Node: c.o.Name, Process: c.process, ID: rand.Text()}, time.Now()
+	}
+	r.Turn = c.lease
+	c.updateStatus(func(s *status) { s.retry = false })
+	return c.store.write(ctx, r)
+}
+
+// requestToken requests a token and returns the record that follows r, with a backoff if it failed.
+func (c *client) requestToken(ctx context.Context, credentials *egress.OAuthCredentials, r record) record {
+	if c.o.Transport != nil {
+		credentials.Transport = c.o.Transport
+	}
+	now := c.o.Now()
+	token, err := credentials.Request(ctx, r.Refresh, now)
+	result := "granted"
+	if err != nil {
+		result = "failed"
+	}
+	c.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("token", c.name), attribute.String("result", result)))
+	if err == nil {
+		c.o.Log.Info("OAuth token renewed", "token", c.name, "expires", now.Add(token.Life), "rejected", r.Rejected)
+		return record{
+			Serial: r.Serial + 1, Access: token.Access, Refresh: token.Refresh, Requested: now, Expires: now.Add(token.Life),
+			Credentials: credentials.Digest(), Replacement: r.Rejected,
+		}
+	}
+	if r.Refresh != token.Refresh {
+		r.Serial, r.Refresh = r.Serial+1, token.Refresh
+	}
+	r.Pause = min(minBackoff<<min(r.Failures, 10), maxBackoff)
+	if left := r.Expires.Sub(c.o.Now()); left > 0 {
+		r.Pause = min(r.Pause, max(left/4, expiryBackoff))
+	}
+	if failure := new(egress.OAuthError); errors.As(err, &failure) {
+		r.Pause = max(r.Pause, failure.RetryAfter)
+	}
+	r.Error, r.FailedAt, r.Failures, r.Turn = err.Error(), c.o.Name, r.Failures+1, lease{}
+	c.o.Log.Error("failed to renew OAuth token; mail will be deferred once the current token expires",
+		"token", c.name, "expires", r.Expires, "again_after", r.Pause.String(), "error", err)
+	return r
+}
+
+// updateStatus changes the status and wakes the goroutines that wait for it.
+func (c *client) updateStatus(change func(*status)) {
+	c.statusMu.Lock()
+	defer c.statusMu.Unlock()
+	change(&c.status)
+	close(c.updated)
+	c.updated = make(chan struct{})
+}
+
+// currentStatus returns the status and a channel that is closed on its next update.
+func (c *client) currentStatus() (status, <-chan struct{}) {
+	c.statusMu.Lock()
+	defer c.statusMu.Unlock()
+	return c.status, c.updated
+}
+
+// awaitStatus returns the status once done reports true, after maxWait, or when ctx ends.
+func (c *client) awaitStatus(ctx context.Context, done func(*status) bool) status {
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	for {
+		s, updated := c.currentStatus()
+		if done(&s) {
+			return s
+		}
+		select {
+		case <-updated:
+		case <-ctx.Done():
+			return s
+		}
+	}
+}

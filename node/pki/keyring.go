@@ -1,0 +1,192 @@
+package pki
+
+import (
+	"crypto/ecdsa"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"quorumta/internal/fileutil"
+)
+
+// MERGED(keyring) holds a node's cluster certificate and, on a node that signs, the CA key.
+//
+// Both come from the configuration until a renewal or CA rotation. The new credentials are then stored in the
+// data directory, and apply until the configured certificate changes.
+
+// CredentialsFile holds the cluster-issued credentials in the data directory.
+const CredentialsFile = "credentials.json"
+
+// Keyring holds one node's credentials. It is safe for concurrent use.
+type Keyring struct {
+	path string
+	// caFile and keyFile are the configured CA and its key. keyFile is "" if the node does not sign.
+	caFile, keyFile string
+
+	writeMu sync.Mutex // held while CredentialsFile is written
+
+	mu      sync.Mutex         // guards the rest
+	issued  *issuedCredentials // nil if the cluster has issued nothing
+	next    *ecdsa.PrivateKey
+	current [sha256.Size]byte // hash of the configured certificate
+}
+
+// issuedCredentials is the content of CredentialsFile. All fields except Replaces are PEM.
+type issuedCredentials struct {
+	// Replaces is the SHA-256 of the certificate that was configured at the time.
+	Replaces    []byte `json:"replaces"`
+	Certificate string `json:"certificate"`
+	Key         string `json:"key"`
+	// CA is "" if the configured CA and CA key still apply.
+	CA string `json:"ca"`
+	// CAKey is "" if the node does not sign.
+	CAKey string `json:"ca_key,omitempty"`
+
+	pair *tls.Certificate
+}
+
+// ErrCredentialsDamaged means that CredentialsFile cannot be parsed. The Keyring works without it.
+var ErrCredentialsDamaged = errors.New("the file is damaged")
+
+// OpenKeyring loads the cluster-issued credentials, if any. It returns a usable Keyring even with ErrCredentialsDamaged.
+func OpenKeyring(data, caFile, keyFile string) (*Keyring, error) {
+	r := &Keyring{path: filepath.Join(data, CredentialsFile), caFile: caFile, keyFile: keyFile}
+	text, err := os.ReadFile(r.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return r, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the cluster-issued certificate in %s: %w", r.path, err)
+	}
+	g, err := parseCredentials(text)
+	if err != nil {
+		return r, fmt.Errorf("cannot read the cluster-issued certificate in %s: %w: %w", r.path, ErrCredentialsDamaged, err)
+	}
+	r.issued = g
+	return r, nil
+}
+
+// parseCredentials parses the content of CredentialsFile.
+func parseCredentials(text []byte) (*issuedCredentials, error) {
+	g := new(issuedCredentials)
+	if err := json.Unmarshal(text, g); err != nil {
+		return nil, err
+	}
+	return g, g.parseKeyPair()
+}
+
+// parseKeyPair sets c.pair from the PEM fields.
+func (c *issuedCredentials) parseKeyPair() error {
+	pair, err := tls.X509KeyPair([]byte(c.Certificate), []byte(c.Key))
+	c.pair = &pair
+	return err
+}
+
+// InPlaceOf returns the certificate to use given the configured one: its cluster-issued replacement, or
+// configured itself.
+func (r *Keyring) InPlaceOf(configured *tls.Certificate) *tls.Certificate {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.current = sha256.Sum256(configured.Leaf.Raw)
+	if g := r.activeLocked(); g != nil {
+		return g.pair
+	}
+	return configured
+}
+
+// activeLocked returns the issued credentials if they replace the currently configured certificate, and
+// otherwise nil.
+func (r *Keyring) activeLocked() *issuedCredentials {
+	if r.issued != nil && string(r.issued.Replaces) == string(r.current[:]) {
+		return r.issued
+	}
+	return nil
+}
+
+// Signs reports whether the node has the CA key.
+func (r *Keyring) Signs() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if g := r.activeLocked(); g != nil && g.CA != "" {
+		return g.CAKey != ""
+	}
+	return r.keyFile != ""
+}
+
+// ErrNoCAKey means that the node does not have the CA key.
+var ErrNoCAKey = errors.New("this member does not have the cluster's CA key (cluster.tls.ca_key)")
+
+// Signer returns the CA with its key, or ErrNoCAKey.
+func (r *Keyring) Signer() (*Authority, error) {
+	r.mu.Lock()
+	g := r.activeLocked()
+	r.mu.Unlock()
+	hasIssuedCA := g != nil && g.CA != ""
+	switch {
+	case hasIssuedCA && g.CAKey != "":
+		return ParseAuthority([]byte(g.CA), []byte(g.CAKey))
+	case hasIssuedCA || r.keyFile == "":
+		return nil, ErrNoCAKey
+	}
+	return LoadAuthority(r.caFile, r.keyFile)
+}
+
+// Begin generates the key for the node's next certificate and returns its public key in PKIX DER.
+func (r *Keyring) Begin() ([]byte, error) {
+	key, err := NewKey()
+	if err != nil {
+		return nil, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.next = key
+	return x509.MarshalPKIXPublicKey(&key.PublicKey)
+}
+
+// Adopt activates a certificate for the key from Begin, with its CA and, if the node is to sign, the CA key,
+// all in PEM. They are durable when it returns nil.
+func (r *Keyring) Adopt(cert, ca, caKey string) error {
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
+	r.mu.Lock()
+	next, current := r.next, r.current
+	r.mu.Unlock()
+	if next == nil {
+		return errors.New("this node has not generated a key for the new certificate: start the rotation again")
+	}
+	g := &issuedCredentials{Replaces: current[:], Certificate: cert, CA: ca, CAKey: caKey}
+	if err := r.save(g, next); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.issued, r.next = g, nil
+	return nil
+}
+
+// save adds the private key to g and writes g durably to CredentialsFile.
+func (r *Keyring) save(g *issuedCredentials, of *ecdsa.PrivateKey) error {
+	key, err := KeyPEM(of)
+	if err != nil {
+		return err
+	}
+	g.Key = string(key)
+	if err := g.parseKeyPair(); err != nil {
+		return fmt.Errorf("cannot use the new certificate: %w", err)
+	}
+	text, err := json.MarshalIndent(g, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := fileutil.ReplaceAtomically(r.path, append(text, '\n')); err != nil {
+		return fmt.Errorf("cannot store the new certificate: %w", err)
+	}
+	return nil
+}

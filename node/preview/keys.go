@@ -1,0 +1,51 @@
+package preview
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/node/compile"
+)
+
+// Coverage says how the preview treats a change to a key. The values are those of schema.Preview.
+type Coverage string
+
+// The values of Coverage.
+const (
+	Evaluated    = Coverage(schema.Evaluated)
+	unevaluated  = Coverage(schema.Unevaluated)
+	Irrelevant   = Coverage(schema.Irrelevant)
+	NodeSpecific = Coverage(schema.LeftOut)
+)
+
+// KeyCoverage returns the coverage of all keys. They have no list markers, like rules.Setting.Key.
+func KeyCoverage() map[string]Coverage {
+	all := map[string]Coverage{}
+	for _, k := range config.Schema().Keys() {
+		all[strings.ReplaceAll(k.Path, "[]", "")] = Coverage(k.Preview)
+	}
+	return all
+}
+
+// Changes lists the settings in which two configurations differ, or that refer to a network, list or lookup
+// table that does.
+type Changes []compile.Setting
+
+// unevaluated returns the changes that may affect mail and that a replay does not show. An unknown key is among
+// them.
+func (c Changes) unevaluated() Changes {
+	coverage := KeyCoverage()
+	return slices.DeleteFunc(slices.Clone(c), func(s compile.Setting) bool {
+		return coverage[s.Key] == Evaluated || coverage[s.Key] == Irrelevant
+	})
+}
+
+// NotEvaluated returns the places of the changes that the preview lists as not evaluated.
+func (c Changes) NotEvaluated() []string { return compile.Places(c.unevaluated()) }
+
+// touch reports whether any change is within one of the places.
+func (c Changes) touch(places ...string) bool {
+	return slices.ContainsFunc(c, func(s compile.Setting) bool { return slices.ContainsFunc(places, s.Within) })
+}

@@ -1,0 +1,373 @@
+package preview
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/admin/api"
+	"quorumta/config"
+	"quorumta/delivery/outgoing"
+	"quorumta/delivery/route"
+	"quorumta/mail"
+	"quorumta/node/compile"
+	"quorumta/policy"
+	"quorumta/policy/lookup"
+	"quorumta/security/login"
+	"quorumta/smtp"
+	"quorumta/smtp/rules"
+)
+
+// Configuration holds the compiled parts of a configuration that a replay needs. The replay uses them
+// exclusively.
+type Configuration struct {
+	File *config.File
+	// SMTP holds the inbound options, without rate limits and rule sources.
+	SMTP smtp.Options
+	// Tables holds its lookups.
+	Tables map[string]*compile.Table
+	// Budget is the limit on the SQL and LDAP queries of Tables, or nil.
+	Budget *lookup.Budget
+	// Sources returns the rule sources for the given routers.
+	Sources func(*route.Table) policy.Sources
+	// Bound adds rate limits to a policy, with private counters that follow now.
+	Bound func(p *smtp.Policy, now func() time.Time) error
+	// Logins holds its authentication backends, and Outgoing its rules for outbound mail.
+	Logins   *login.Logins
+	Outgoing *outgoing.Rules
+	// Close closes the tables and backends.
+	Close func()
+}
+
+// configReplayer replays mail through one configuration.
+type configReplayer struct {
+	*smtp.Replayer
+	config  *Configuration
+	routers *route.Table
+	// backends maps each listener to its authentication backends.
+	backends map[string][]string
+	changes  Changes
+	// handled marks the configuration that is assumed to have handled the mail. It is replayed first.
+	handled bool
+	// assumesNewPasswords is set if logins whose stored password has changed are replayed as successful.
+	assumesNewPasswords bool
+	// plansHeader is set if the configurations differ in the outbound rules that read the header.
+	plansHeader bool
+	// connections is set if limits on connections apply.
+	connections bool
+	// mail is the mail being replayed, and routed holds its routing decisions with their hosts if handled is set.
+	mail   *recordedMail
+	routed map[routedRecipient][]string
+	// byDNS is set if a router accepted a recipient that it might have declined after a DNS lookup.
+	byDNS bool
+}
+
+// newConfigReplayers prepares the configuration that handled the mail and another one for a replay.
+func newConfigReplayers(handled, other *Configuration, changes Changes) (sides [2]*configReplayer, err error) {
+	markChangedFilters(handled.File, other)
+	if sides[0], err = newConfigReplayer(handled, changes, true); err == nil {
+		sides[1], err = newConfigReplayer(other, changes, false)
+	}
+	return sides, err
+}
+
+// newConfigReplayer prepares c for a replay, replacing DNS, greylisting and counters with recorded or simulated state.
+func newConfigReplayer(c *Configuration, changes Changes, handled bool) (*configReplayer, error) {
+	s := &configReplayer{
+		config: c, changes: changes, handled: handled, plansHeader: changes.touch("rewrites", "dkim", "arc"),
+		backends: map[string][]string{}, routed: map[routedRecipient][]string{},
+	}
+	o := c.SMTP
+	for i := range o.Listeners {
+		s.backends[o.Listeners[i].Name] = o.Listeners[i].Logins
+	}
+	var err error
+	s.routers, err = compile.Routers(c.File, route.Options{Assume: s.assume}, c.Tables, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	p := &o.Policy
+	connect := p.Connect
+	rcpt, _ := p.Rcpt.(smtp.Rules)
+	if err := c.Bound(p, s.now); err != nil {
+		return nil, err
+	}
+	if p.Connect != nil {
+		p.Connect = connectStage{s, p.Connect, connect}
+	}
+	for i := range rcpt {
+		if g := rcpt[i].Greylist; g != nil {
+			rcpt[i].Greylist = &rules.Greylist{For: g.For, Memory: greylist{s, rcpt[i].Name}}
+		}
+	}
+	if p.Rates != nil {
+		for i := range p.Rates.Rates {
+			r := &p.Rates.Rates[i]
+			r.Limits = slices.DeleteFunc(r.Limits, func(l rules.RateLimit) bool { return l.What == rules.Failures })
+		}
+	}
+	p.Sources = c.Sources(s.routers)
+	p.Sources.Used, p.Sources.Rejection = p.Rates.Used, s.withRecordedRejections(p.Sources.Rejection)
+	s.Replayer, err = smtp.NewReplayer(o)
+	return s, err
+}
+
+// connectStage applies connection limits only to connections that were rejected, because the history does not
+// say which messages shared a connection.
+type connectStage struct {
+	side *configReplayer
+	// limited includes the limits. rules has only the policy rules, and may be nil.
+	limited, rules smtp.Stage
+}
+
+// Decide implements smtp.Stage.
+func (c connectStage) Decide(ctx context.Context, m *smtp.StageInput) (smtp.Decision, error) {
+	switch {
+	case c.side.connections && c.side.mail.Stage == "connect":
+		return c.limited.Decide(ctx, m)
+	case c.rules == nil:
+		return smtp.Decision{}, nil
+	}
+	return c.rules.Decide(ctx, m)
+}
+
+// now returns the time of the current mail.
+func (s *configReplayer) now() time.Time {
+	if s.mail == nil {
+		return time.Time{}
+	}
+	return s.mail.At
+}
+
+// assume implements route.Options.Assume. If DNS would choose between routers, the history must show which one
+// delivered.
+func (s *configReplayer) assume(a route.Assumption) error {
+	recordedRoute := (a.MX || a.MayPass) && slices.Contains(s.mail.deliveries, routedRecipient{a.Rcpt, a.Router})
+	s.byDNS = s.byDNS || a.MX && !recordedRoute
+	if a.MayPass && !recordedRoute {
+		return s.Past.Miss("the DNS results for the hosts of router " + a.Router)
+	}
+	return nil
+}
+
+// withRecordedRejections wraps the lookup behind rcpt.known so that it uses the recorded result if the routers
+// would need DNS.
+func (s *configReplayer) withRecordedRejections(query func(context.Context, *policy.Input) (string, error)) func(context.Context, *policy.Input) (string, error) {
+	return func(ctx context.Context, f *policy.Input) (string, error) {
+		missed := s.Past.Missed
+		s.byDNS, s.Past.Missed = false, ""
+		reply, err := query(ctx, f)
+		uncertain := s.byDNS || err != nil && s.Past.Missed != ""
+		if s.Past.Missed = cmp.Or(s.Past.Missed, missed); !uncertain {
+			return reply, err
+		}
+		if reply, stored := s.Past.Inputs.RecordedRejection(f); stored {
+			return reply, nil
+		}
+		return "", s.Past.Miss("the DNS result for the recipient domain, which rcpt.known needs")
+	}
+}
+
+// greylist implements decide.Memory for one rule. It infers the state from the recorded outcome, and only for
+// keys that the configuration that handled the mail queried.
+type greylist struct {
+	*configReplayer
+	rule string
+}
+
+// Seen implements decide.Memory.
+func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.Duration, bool, error) {
+	const longAgo = 365 * 24 * time.Hour
+	m := g.mail
+	if g.handled {
+		if m.greylisted == nil {
+			m.greylisted = map[string]bool{}
+		}
+		m.greylisted[key] = m.Refused.Rule == g.rule
+	}
+	isNew, seen := m.greylisted[key]
+	if !seen {
+		return 0, false, g.Past.Miss("the greylisting state of the sender")
+	}
+	if isNew {
+		return 0, false, nil
+	}
+	return longAgo, true, nil
+}
+
+// recipientOutcome is the outcome for one recipient under one configuration, or the reason why it is unknown.
+type recipientOutcome struct {
+	api.RecipientOutcome
+	address, unknown string
+	// uncertain names missing information that could hide a difference between the configurations.
+	uncertain string
+	// outboundErr is why the outbound rules cannot prepare the message, such as a missing signing key.
+	outboundErr string
+	// hops lists the hosts that routers name for the recipient.
+	hops []nextHop
+	// deliveries and discards count the routes in To that deliver the mail and that drop it.
+	deliveries, discards int
+	// reached lists the addresses of the routes that deliver, and security the TLS policies of those that use hosts.
+	reached  []string
+	security []hopSecurity
+	// expandedBy lists the routers that have replaced the recipient with other addresses.
+	expandedBy []string
+}
+
+// nextHop is a host that a router names, in lowercase.
+type nextHop struct {
+	router, host string
+	port         uint16
+}
+
+// play replays acceptance and routing, and returns a fate for each recipient that the client gave. For the
+// configuration that handled the mail, differs reports whether the result contradicts the record.
+func (s *configReplayer) play(ctx context.Context, m *recordedMail) (outcomes []recipientOutcome, differs bool, err error) {
+	if m.unplayable {
+		return nil, false, nil
+	}
+	s.mail = m
+	clear(s.routed)
+	withheld := s.config.Budget.Withheld()
+	var p *smtp.ReplayResult
+	if m.report != nil {
+		p = s.Report(&m.RecordedMail, m.report)
+	} else if outcome := s.authenticate(ctx, m); outcome != nil {
+		p = m.WithOutcome(*outcome)
+	} else {
+		p = s.Replay(ctx, &m.RecordedMail)
+	}
+	outcomes = make([]recipientOutcome, len(p.Named))
+	first := -1 // first accepted recipient; copies are attributed to it
+	for i, n := range p.Named {
+		f := &outcomes[i]
+		f.address, f.unknown, f.Action, f.Rule = n.Address, n.Unknown, string(n.Do), n.Rule
+		switch n.Do {
+		case policy.Reject, policy.Defer:
+			f.Reply = n.Reply.String()
+		case policy.Accept:
+			f.Unseen, f.Sender, f.Priority, f.Rules = p.Unseen, p.Sender.String(), int(p.Priority), p.Rules
+			f.Application = p.Application
+			if first < 0 {
+				first = i
+			}
+		}
+	}
+	for i := range p.Recipients {
+		origin := smtp.GivenRecipientIndex(&p.Recipients[i])
+		if origin < 0 {
+			origin = max(first, 0)
+		}
+		if err := s.route(ctx, p, uint32(i), &outcomes[origin]); err != nil {
+			return nil, false, err
+		}
+	}
+	if first >= 0 {
+		outcomes[first].Journal = appendArchives(outcomes[first].Journal, p.Archives)
+	}
+	if s.config.Budget.Withheld() > withheld {
+		for i := range outcomes {
+			outcomes[i].unknown = notQueriedReason
+		}
+		return outcomes, false, ctx.Err()
+	}
+	return outcomes, s.handled && s.contradicts(m, p, outcomes), ctx.Err()
+}
+
+// route routes recipient n of p, and adds the destinations and header changes to f.
+func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint32, f *recipientOutcome) error {
+	for i := range p.Treatments {
+		if t := &p.Treatments[i]; t.AppliesTo(n) {
+			if f.Header = appendHeaderChanges(f.Header, &t.Handling); t.Hold && f.Action == string(policy.Accept) {
+				f.Action, f.Rule = string(policy.Hold), t.Rule
+			}
+		}
+	}
+	facts := *p.Facts
+	facts.Rcpt, facts.Vars, facts.Recipients = p.Recipients[n].Address, p.Vars(n, nil), len(p.Recipients)
+	err := s.routers.EachFinalDecision(ctx, &facts, func(q route.Request, d route.Decision) {
+		apiRoute := api.RecipientRoute{Address: q.Facts.Rcpt.String(), Router: d.Router}
+		if q.Item != "" && !strings.HasPrefix(q.Item, "by ") {
+			apiRoute.Address = q.Item
+		}
+		switch {
+		case d.Kind == route.Defer && s.Past.Missed != "":
+			f.unknown = s.Past.Missed
+		case d.Kind == route.Defer, d.Kind == route.Fail:
+			apiRoute.Reply = d.Reply.String()
+		case d.Kind == route.Expand:
+			apiRoute.Via = "nobody"
+		case !d.Target.Named:
+			apiRoute.Via = "transport " + d.Target.Transport
+		default:
+			apiRoute.Via = d.Target.Key
+			for _, h := range d.Target.Hosts {
+				f.hops = append(f.hops, nextHop{d.Router, strings.ToLower(h.Name), h.Port})
+			}
+		}
+		if d.Kind == route.Deliver {
+			s.prepareOutbound(ctx, p, &q, &d, &apiRoute, f)
+		}
+		for _, a := range q.Ancestors {
+			f.expandedBy = appendName(f.expandedBy, a.Router)
+		}
+		if d.Kind == route.Expand || (d.Kind == route.Deliver && s.discards(d.Target.Transport)) {
+			f.discards++
+		} else if apiRoute.Reply == "" {
+			f.deliveries++
+			f.reached = append(f.reached, apiRoute.Address)
+			if d.Target.TLS != "" {
+				f.security = append(f.security, securityOf(&d, &apiRoute))
+			}
+		}
+		if s.handled {
+			key := routedRecipient{q.Facts.Rcpt, d.Router}
+			s.routed[key] = append(s.routed[key], possibleHosts(&d.Target)...)
+		}
+		f.To, f.Header = append(f.To, apiRoute), appendHeaderChanges(f.Header, &d.Handling)
+	})
+	if err == nil && s.routers.Journals() {
+		_, archives, _ := s.routers.Preview(ctx, &facts) // EachFinalDecision has already reported a deferral
+		f.Journal = appendArchives(f.Journal, archives)
+	}
+	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
+		f.To, err = []api.RecipientRoute{{Address: facts.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
+		f.reached = nil
+		f.security = nil
+	}
+	slices.SortStableFunc(f.To, func(a, b api.RecipientRoute) int { return strings.Compare(a.Address, b.Address) })
+	return err
+}
+
+// discards reports whether the named transport drops its mail.
+func (s *configReplayer) discards(transport string) bool {
+	return slices.ContainsFunc(s.config.File.Transports, func(t config.Transport) bool { return t.Name == transport && t.Discard != nil })
+}
+
+// appendArchives adds journal archives to a sorted list, without duplicates.
+func appendArchives(list []string, archives []mail.Address) []string {
+	for _, a := range archives {
+		list = append(list, a.String())
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// appendHeaderChanges adds the header additions and removals in h to list, without duplicates.
+func appendHeaderChanges(list []string, h *mail.Handling) []string {
+	add := func(change string) {
+		if !slices.Contains(list, change) {
+			list = append(list, change)
+		}
+	}
+	for _, field := range h.Add {
+		add(field)
+	}
+	for _, name := range h.Remove {
+		add("-" + name)
+	}
+	return list
+}

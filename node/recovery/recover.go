@@ -1,0 +1,371 @@
+package recovery
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster/control"
+	"quorumta/cluster/controller"
+	"quorumta/cluster/identity"
+	"quorumta/cluster/store"
+	"quorumta/config"
+	"quorumta/internal/encryption"
+	"quorumta/node/setup"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// errWitness is returned on a witness, which has no queue to recover.
+var errWitness = errors.New("this node is a witness and holds no queue; run the recovery on a full node, then run quorumta queue import on this node's data directory")
+
+// Recovered describes the data of a surviving node and what may be missing.
+type Recovered struct {
+	Node string `json:"node"`
+	// Was and Cluster are the IDs of the old and the new cluster.
+	Was     string `json:"was"`
+	Cluster string `json:"cluster"`
+	// Old is the directory that holds the old data.
+	Old    string  `json:"old"`
+	Shards []Shard `json:"shards"`
+	// Absent lists the old shards without a replica on this node. Their mail is on other nodes or lost.
+	Absent []uint16 `json:"absent"`
+	// Lost lists the other members of the old cluster.
+	Lost []string `json:"lost"`
+	// Keys lists the encryption keys that the data needs.
+	Keys []encryption.KeyID `json:"encryption_keys,omitempty"`
+}
+
+// Shard describes a surviving replica.
+type Shard struct {
+	ID uint16 `json:"id"`
+	// Index and Term identify its last log entry, and Last is its newest timestamp. Later entries committed
+	// without this node are missing.
+	Index uint64    `json:"index"`
+	Term  uint64    `json:"term"`
+	Last  time.Time `json:"last"`
+	// Unconfirmed counts the log entries beyond the applied state. They are included although they may not
+	// have been committed.
+	Unconfirmed uint64 `json:"unconfirmed"`
+	Messages    uint64 `json:"messages"`
+	// InDoubt lists the messages that were being delivered.
+	InDoubt []string `json:"in_doubt"`
+	// Cut explains the damage if the log lacks entries that had been synced.
+	Cut string `json:"cut,omitempty"`
+	// Condition is "damaged" or "diverged" if the node had taken the replica out of service.
+	Condition string `json:"condition,omitempty"`
+	// Unreadable is set if the shard starts empty because its data cannot be read. Cut has the reason.
+	Unreadable bool `json:"unreadable,omitempty"`
+}
+
+// Options configures Recover.
+type Options struct {
+	// Version is that of this binary.
+	Version string
+	// Deliver does not suspend the queued mail.
+	Deliver bool
+	// SkipUnreadable lets a shard start empty if it cannot be recovered. Its mail stays in the old data.
+	SkipUnreadable bool
+	// IgnoreMissingKeys recovers the data even if the node lacks encryption keys that it needs.
+	IgnoreMissingKeys bool
+	// Progress is called with a description of each step.
+	Progress func(string)
+}
+
+// unreadableAdvice ends the error for data that cannot be recovered.
+const unreadableAdvice = "if the data is damaged and no other node has survived, add --skip-unreadable, and afterward run quorumta queue import on the old data"
+
+// Recover turns a stopped node into a new single-node cluster with its replicas of the old one. Queued mail is
+// suspended unless o.Deliver is set. The old data is read from a copy and preserved.
+func Recover(f *config.File, o Options) (*Recovered, error) {
+	if f.Cluster.Witness {
+		return nil, errWitness
+	}
+	if interrupted, ok, err := pendingReport(f.Data); err != nil || ok {
+		return resumeRecovery(f, interrupted, err, o.Progress)
+	}
+	out := &Recovered{Node: f.Node, Cluster: newClusterID(), Old: filepath.Join(f.Data, oldDataDir), Absent: []uint16{}, Lost: []string{}}
+	if _, err := os.Lstat(out.Old); err == nil {
+		return nil, fmt.Errorf("%s was left by an earlier recovery; move it elsewhere and try again", out.Old)
+	}
+	old, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
+	if err != nil {
+		return nil, err
+	}
+	out.Was = old.Cluster()
+	before, err := out.readOldMap(old)
+	if err == nil {
+		_, err = loadKeys(f, out.Keys, "the node's data", o.IgnoreMissingKeys)
+	}
+	if err != nil {
+		return nil, err
+	}
+	self := control.Member{
+		Name: f.Node, Incarnation: setup.NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: o.Version, Level: event.NewestVersion,
+	}
+	shards := heldShards(old)
+	if len(shards) == 0 {
+		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node, then run quorumta queue import on this directory", f.Data)
+	}
+	m := initialClusterMap([]control.Member{self}, before.Replication, shards)
+	m.Next = max(m.Next, before.Next)
+	m = m.Inherit(before)
+	from, err := openWorkingCopy(f.Data)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = from.removeAndUnlock() }()
+	r, err := newDataBuilder(f, out.Cluster, self.Incarnation)
+	if err != nil {
+		return nil, err
+	}
+	defer r.abandon()
+	r.owner.Recovered = true
+	if out.Shards, err = r.recoverShards(from, old, m, &before, o); err != nil {
+		return nil, err
+	}
+	items, err := exportItems(from, old, &before)
+	if err != nil {
+		o.Progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; run quorumta apply (%v)", err))
+	}
+	if err := errors.Join(from.remove(), r.copyUnsettled(), r.recordLostTotals(out), r.leaveAuditRecords(out.auditRecords(o)...)); err != nil {
+		return nil, err
+	}
+	if err := r.finish(m, items, report{Recovered: out}); err != nil {
+		return nil, err
+	}
+	return out, installData(f)
+}
+
+// resumeRecovery installs the data that an interrupted recovery has built.
+func resumeRecovery(f *config.File, r report, err error, progress func(string)) (*Recovered, error) {
+	if err != nil {
+		return nil, err
+	}
+	if r.Recovered == nil {
+		return nil, Check(f.Data)
+	}
+	progress("resuming an earlier recovery that was interrupted in its final step")
+	return r.Recovered, installData(f)
+}
+
+// Look describes the data of a stopped node without changing it. Use it to choose the survivor with the newest
+// logs.
+func Look(f *config.File) (*Recovered, error) {
+	if f.Cluster.Witness {
+		return nil, errWitness
+	}
+	if err := Check(f.Data); err != nil {
+		return nil, err
+	}
+	old, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
+	if err != nil {
+		return nil, err
+	}
+	out := &Recovered{Node: f.Node, Was: old.Cluster(), Absent: []uint16{}, Lost: []string{}}
+	before, err := out.readOldMap(old)
+	if err != nil {
+		return nil, err
+	}
+	from, err := openWorkingCopy(f.Data)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = from.removeAndUnlock() }()
+	for _, id := range heldShards(old) {
+		shard := &Shard{ID: id, InDoubt: []string{}}
+		err := from.read(func(s *store.Store) error {
+			o, err := openShard(s, id, old.Cluster())
+			if err == nil {
+				shard, err = o.inspect(&before)
+			}
+			return err
+		})
+		if shard.Condition = conditionOf(old.Stage(id)); err != nil {
+			shard.Cut = err.Error() // still report the other shards
+		}
+		out.Shards = append(out.Shards, *shard)
+	}
+	return out, nil
+}
+
+// inspect replays the rest of the log and describes the shard. On error it describes the state reached.
+func (o *oldShard) inspect(before *control.Map) (*Shard, error) {
+	out := &Shard{ID: o.id, InDoubt: []string{}, Cut: o.truncation}
+	var err error
+	out.Unconfirmed, err = o.replay(before)
+	out.Index, out.Term = o.lastEntry()
+	view := o.state.View()
+	defer view.Close()
+	out.Last, out.Messages = state.LastTimestamp(view), state.ReadCounts(view).Messages
+	state.EachClaim(view, func(c state.Claim) bool {
+		if id := string(c.ID); !slices.Contains(out.InDoubt, id) {
+			out.InDoubt = append(out.InDoubt, id)
+		}
+		return true
+	})
+	return out, err
+}
+
+// heldShards returns the mail shards of which the node has a replica.
+func heldShards(p *identity.Identity) []uint16 {
+	return slices.DeleteFunc(p.Replicas(), func(shard uint16) bool { return shard == 0 || !hasData(p.Stage(shard)) })
+}
+
+// hasData reports whether a replica at the stage has been complete at some time. A damaged or diverged one may
+// still hold the only copy of a message.
+func hasData(stage identity.Stage) bool {
+	return !slices.Contains([]identity.Stage{identity.None, identity.Bootstrapping, identity.Blank, identity.Dropping, identity.Gone}, stage)
+}
+
+// conditionOf returns the Shard.Condition for a stage.
+func conditionOf(stage identity.Stage) string {
+	return map[identity.Stage]string{identity.Damaged: "damaged", identity.Diverged: "diverged"}[stage]
+}
+
+// readOldMap returns the old cluster map, and fills in r.Absent, r.Lost and r.Keys.
+func (r *Recovered) readOldMap(old *identity.Identity) (m control.Map, err error) {
+	text, err := old.Map()
+	if err != nil || text == nil {
+		return m, err
+	}
+	if m, err = control.DecodeMap(text); err != nil {
+		return m, err
+	}
+	r.Keys = m.NeededKeys()
+	for _, s := range m.Shards {
+		if !hasData(old.Stage(s.ID)) {
+			r.Absent = append(r.Absent, s.ID)
+		}
+	}
+	for _, x := range m.Members {
+		if x.Name != r.Node {
+			r.Lost = append(r.Lost, x.Name)
+		}
+	}
+	return m, nil
+}
+
+// recoverShards builds the new shards from the node's replicas.
+func (db *dataBuilder) recoverShards(from *workingCopy, old *identity.Identity, m control.Map, before *control.Map, o Options) (all []Shard, err error) {
+	for _, id := range heldShards(old) {
+		o.Progress(fmt.Sprintf("recovering shard %d", id))
+		var shard *Shard
+		err := from.read(func(s *store.Store) (err error) {
+			shard, err = db.recoverShard(s, old.Cluster(), m, id, before, !o.Deliver)
+			return err
+		})
+		if err != nil && !o.SkipUnreadable {
+			return nil, fmt.Errorf("shard %d: %w; %s", id, err, unreadableAdvice)
+		}
+		if err != nil {
+			shard = &Shard{ID: id, InDoubt: []string{}, Cut: err.Error(), Unreadable: true}
+			// The node bootstraps a shard of its map for which it has no replica.
+			db.shards = slices.DeleteFunc(db.shards, func(built uint16) bool { return built == id })
+			if err := db.store.Drop(id); err != nil {
+				return nil, err
+			}
+		}
+		shard.Condition = conditionOf(old.Stage(id))
+		all = append(all, *shard)
+	}
+	return all, nil
+}
+
+// recoverShard replays the rest of a shard's old log and bootstraps the new shard from the result.
+func (db *dataBuilder) recoverShard(from *store.Store, cluster string, m control.Map, id uint16, before *control.Map, hold bool) (*Shard, error) {
+	o, err := openShard(from, id, cluster)
+	if err != nil {
+		return nil, err
+	}
+	out, err := o.inspect(before)
+	if err != nil {
+		return nil, err
+	}
+	view := o.state.View()
+	defer view.Close()
+	shard, _ := m.Shard(id)
+	b := shardSeed{shard: shard, lineage: newLineage(), hold: hold, createdAt: out.Last, by: ByRecover, recoveredAt: time.Now()}
+	if b.createdAt.IsZero() {
+		b.hold = false // the shard has always been empty
+	}
+	in, w := io.Pipe()
+	go func() {
+		_, err := view.WriteTo(w)
+		_ = w.CloseWithError(err) // never fails
+	}()
+	err = db.bootstrapShard(b, db.owner.Cluster, in)
+	_ = in.CloseWithError(errors.New("the recovery stopped before it had read the whole snapshot")) // never fails
+	return out, err
+}
+
+// exportItems returns the old cluster's stored items, such as configurations and certificates, in backup
+// format.
+func exportItems(from *workingCopy, old *identity.Identity, before *control.Map) (items string, err error) {
+	if len(before.Items) == 0 {
+		return "", nil
+	}
+	if !hasData(old.Stage(0)) {
+		return "", errors.New("this node has no replica of the control group, which stores the cluster's membership and configuration")
+	}
+	err = from.read(func(s *store.Store) (err error) {
+		items, err = readItems(s, old.Cluster(), before)
+		return err
+	})
+	return items, err
+}
+
+// readItems reads the stored items from the replica of the control group.
+func readItems(from *store.Store, cluster string, before *control.Map) (string, error) {
+	o, err := openShard(from, 0, cluster)
+	if err == nil {
+		_, err = o.replay(before)
+	}
+	if err != nil {
+		return "", err
+	}
+	view := o.state.View()
+	defer view.Close()
+	return setup.EncodeItems(controller.ReadMap(view), func(x control.Item) ([]byte, error) {
+		if content, ok := controller.ItemContent(view, x.Number); ok {
+			return content, nil
+		}
+		return nil, fmt.Errorf("the recovered data lacks the configuration, certificate or token %q (version %d)", x.Name, x.Number)
+	})
+}
+
+// countMessages returns the number of queued messages in the new shards.
+func (db *dataBuilder) countMessages() (uint64, error) {
+	var total uint64
+	for _, id := range db.shards {
+		st, err := db.store.State(id, db.owner.Cluster)
+		if err != nil {
+			return 0, err
+		}
+		view := st.View()
+		total += state.ReadCounts(view).Messages
+		view.Close()
+	}
+	return total, nil
+}
+
+// newClusterID returns a random cluster ID.
+func newClusterID() string {
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)
+	return hex.EncodeToString(b[:])
+}
+
+// newLineage returns a random shard lineage.
+func newLineage() (l [16]byte) {
+	_, _ = rand.Read(l[:])
+	return l
+}

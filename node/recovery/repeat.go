@@ -1,0 +1,81 @@
+package recovery
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster/identity"
+	"quorumta/cluster/store/backup"
+	"quorumta/config"
+	"quorumta/node/setup"
+)
+
+// EarlierRestore returns the result of the completed restore that produced the node's data, or nil if there was
+// none. It fails if that restore used another backup than file.
+func EarlierRestore(f *config.File, file string) (*Restored, error) {
+	r, err := installedReport(f)
+	if err != nil || r.Restored == nil {
+		return nil, err
+	}
+	in, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = in.Close() }()
+	head, _, err := backup.Verify(in)
+	if err != nil {
+		return nil, err
+	}
+	if r.Restored.From != head.Cluster || !r.Restored.Made.Equal(head.Made) {
+		return nil, fmt.Errorf("%s was restored from a different backup (cluster %s, created %s); a backup can be restored only into an empty data directory",
+			f.Data, r.Restored.From, r.Restored.Made.Format(time.RFC3339))
+	}
+	return r.Restored, nil
+}
+
+// EarlierRecovery returns the result of the completed recovery that produced the node's data, or nil if there was
+// none. It fails if other nodes have joined since, because they may be what has been lost now.
+func EarlierRecovery(f *config.File) (*Recovered, error) {
+	r, err := installedReport(f)
+	if err != nil || r.Recovered == nil {
+		return nil, err
+	}
+	id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
+	if err != nil {
+		return nil, err
+	}
+	now := Recovered{Node: f.Node}
+	if _, err := now.readOldMap(id); err != nil {
+		return nil, err
+	}
+	if len(now.Lost) > 0 {
+		return nil, fmt.Errorf("%s was recovered earlier, and %v have joined its cluster since; if they are permanently lost too, run the recovery without --ensure", f.Node, now.Lost)
+	}
+	return r.Recovered, nil
+}
+
+// installedReport returns the report that describes the node's data, or the zero value if there is none.
+func installedReport(f *config.File) (r report, err error) {
+	text, err := os.ReadFile(filepath.Join(f.Data, reportFile))
+	if errors.Is(err, fs.ErrNotExist) || !nothingToInstall(f.Data) {
+		return r, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err != nil {
+		return report{}, fmt.Errorf("cannot read the report of the earlier recovery or restore: %w", err)
+	}
+	a, err := setup.ReadAdmission(f)
+	if err != nil || a == nil || a.Cluster != r.cluster() {
+		return report{}, err
+	}
+	return r, nil
+}

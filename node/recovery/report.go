@@ -1,0 +1,88 @@
+package recovery
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"quorumta/internal/fileutil"
+)
+
+// reportFile records how a data directory was built. It is written before the swap and kept, so that a resumed
+// command can report the result.
+const reportFile = "salvage.json"
+
+// report holds the result of either a recovery or a restore.
+type report struct {
+	Recovered *Recovered `json:"recovered,omitempty"`
+	Restored  *Restored  `json:"restored,omitempty"`
+}
+
+// command returns the command that wrote the report.
+func (r report) command() string {
+	if r.Restored != nil {
+		return "quorumta cluster restore"
+	}
+	return "quorumta recover"
+}
+
+// cluster returns the ID of the cluster that the command created.
+func (r report) cluster() string {
+	switch {
+	case r.Restored != nil:
+		return r.Restored.Cluster
+	case r.Recovered != nil:
+		return r.Recovered.Cluster
+	}
+	return ""
+}
+
+// write writes the report durably to dir.
+func (r report) write(dir string) error {
+	text, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := fileutil.ReplaceAtomically(filepath.Join(dir, reportFile), append(text, '\n')); err != nil {
+		return fmt.Errorf("cannot write the recovery report: %w", err)
+	}
+	return nil
+}
+
+// pendingReport returns the report of a finished build that has not been installed. ok is false if there is
+// none.
+func pendingReport(data string) (r report, ok bool, err error) {
+	if nothingToInstall(data) {
+		return r, false, nil
+	}
+	// The report is moved before "id", so it may already be in place.
+	text, err := os.ReadFile(filepath.Join(data, buildDir, reportFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		text, err = os.ReadFile(filepath.Join(data, reportFile))
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err != nil {
+		return r, true, fmt.Errorf("cannot read the report of the interrupted recovery or restore: %w", err)
+	}
+	return r, true, nil
+}
+
+// Check returns an error if an interrupted recovery or restore has left the data directory half replaced.
+func Check(data string) error {
+	r, ok, err := pendingReport(data)
+	if err != nil || !ok {
+		return err
+	}
+	return fmt.Errorf("%s was interrupted in its final step, so %s contains a mix of old and new data; run %s again to finish",
+		r.command(), data, r.command())
+}
+
+// Tidy removes the leftovers of a failed recovery or restore. The caller must have the node's store open.
+func Tidy(data string) error {
+	return errors.Join(os.RemoveAll(filepath.Join(data, buildDir)), os.RemoveAll(filepath.Join(data, copyDir)))
+}

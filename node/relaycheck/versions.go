@@ -1,0 +1,130 @@
+package relaycheck
+
+import (
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/mail"
+	"quorumta/smtp/rules"
+)
+
+// Version identifies the senders and HELO names that a release tries. A node stores it with its findings, so that after
+// an upgrade it does not mistake a better check for a worse configuration. Trying more of them needs a new Version.
+type Version int
+
+const (
+	// FirstEntries tries the addresses and domains in the rules and at the top of each table.
+	FirstEntries Version = iota + 1
+	// WholeTables samples each action throughout a table, and also tries local parts and short host names.
+	WholeTables
+	// Patterns tries both, texts that match the regular expressions in the rules, and each rule's local parts in its domains.
+	Patterns
+	// Current also finds the HELO names that a rule spells with capitals.
+	Current
+)
+
+// samples returns the addresses that this version tries.
+func (v Version) samples(f *config.File) []mail.Address {
+	switch v {
+	case FirstEntries:
+		return sampleFirstEntries(f)
+	case WholeTables:
+		return sampleAddresses(f)
+	}
+	all := sampleAddresses(f)
+	for _, a := range slices.Concat(sampleFirstEntries(f), samplePatterns(f), sampleLocalParts(f)) {
+		if !slices.Contains(all, a) {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// OlderWarnings returns the result of Warning in each earlier version.
+func OlderWarnings(f *config.File, c *rules.Clients, l *value.Listener) map[Version]string {
+	warnings := map[Version]string{}
+	for v := FirstEntries; v < Current; v++ {
+		older := *c
+		older.Samples = withoutCapitalizedHelos(f, v.samples(f))
+		warnings[v] = Warning(f, &older, l)
+	}
+	return warnings
+}
+
+// withoutCapitalizedHelos removes the samples that match a rule only because tests of the HELO name ignore case.
+func withoutCapitalizedHelos(f *config.File, samples []mail.Address) []mail.Address {
+	for _, expr := range expressions(f) {
+		if !f.Env().MindsHeloCase(expr) {
+			continue
+		}
+		for _, text := range slices.Concat(f.Env().NewAnalyzer().Analyze(expr).Literals, patternTexts(expr)) {
+			if lower := strings.ToLower(text); lower != text {
+				samples = slices.DeleteFunc(samples, func(a mail.Address) bool { return strings.Contains(a.Domain, lower) })
+			}
+		}
+	}
+	return samples
+}
+
+// sampleFirstEntries returns the samples of FirstEntries.
+func sampleFirstEntries(f *config.File) (samples []mail.Address) {
+	for _, expr := range expressions(f) {
+		for _, key := range firstEntries(f, expr) {
+			if a, hasDomain := matchingAddress(key); hasDomain {
+				samples = addSample(samples, a)
+			}
+		}
+		if len(samples) == maxSamples {
+			break
+		}
+	}
+	return samples
+}
+
+// firstEntries returns the string literals in an expression, and the first keys of its lists and tables.
+func firstEntries(f *config.File, expr string) (all []string) {
+	for _, m := range references(f, expr) {
+		keys := []string{m[1] + m[2]}
+		if m[3] != "" {
+			keys = firstKeys(f, m[3], strings.Trim(m[4], "`"))
+		}
+		all = append(all, keys[:min(len(keys), samplesPerClass)]...)
+	}
+	return all
+}
+
+// firstKeys returns the first keys of a list or a local table. kind is "lists" or "lookups".
+func firstKeys(f *config.File, kind, name string) (keys []string) {
+	if list := f.Lists[name]; kind == "lists" && list != nil {
+		return slices.Concat(list.List, firstWords(list.File))
+	}
+	for _, l := range f.Lookups {
+		if l.Name == name && l.Pairs == nil {
+			return firstWords(l.File)
+		}
+	}
+	entriesOf(f, kind, name).scanInline(func(key, _ string) { keys = append(keys, key) })
+	return keys
+}
+
+// firstWords returns the first word of each line at the start of a file. Errors are reported when the table is loaded.
+func firstWords(path string) (keys []string) {
+	const headBytes = 16 << 10
+	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a FIFO must not block
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	head, _ := io.ReadAll(io.NewSectionReader(file, 0, headBytes))
+	for line := range strings.Lines(string(head)) {
+		if words := strings.Fields(line); len(words) > 0 && words[0][0] != '#' {
+			keys = append(keys, strings.TrimSuffix(words[0], ":"))
+		}
+	}
+	return keys
+}

@@ -1,0 +1,87 @@
+package reload
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"quorumta/config"
+)
+
+// LoadRunning loads the running settings again, without the edits of their files that are rejected. Its errors, such as an
+// expired certificate, are not the fault of a change. It returns nil if they cannot be loaded.
+func (g *Validator) LoadRunning() *config.File {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.current == nil {
+		return nil
+	}
+	r := g.newReview(TriggerPoll, g.current.settings.withoutIncludes())
+	if r.run() != nil {
+		return nil
+	}
+	return r.outcome.file
+}
+
+// compareVersion implements Validator.Hazards. It leaves this node's unapplied edits out of the comparison.
+func (r *review) compareVersion(previous *config.File) (found []string) {
+	if previous != nil {
+		r.replaced = r.g.installed
+	}
+	o := r.build(r.settings.text, nil)
+	if o.err != nil {
+		return []string{o.err.Error()}
+	}
+	stored := map[string]*watchedPath{}
+	before := *cmp.Or(r.previous.Profile, o.profile())
+	if previous != nil {
+		before.Keys = ReadSigningKeys(previous).Usable()
+		for _, in := range watchedPathsOf(previous, r.g.o.Memo) {
+			stored[in.home] = in
+		}
+	}
+	for _, in := range watchedPathsOf(o.file, r.g.o.Memo) {
+		if (in.aliases || len(in.tables) > 0) && (in.isStored() || o.file.PushedFiles == "") {
+			found = append(found, r.compareStoredFiles(in, stored[in.home])...)
+		}
+	}
+	o.NoMail = "" // a push reports these two for the whole cluster
+	o.Revoked = nil
+	return slices.Concat(found, o.openedRelays(&before, true), o.losses(&before), r.unusableSocket(o.file))
+}
+
+// compareStoredFiles describes the damage to the files of an input. previous is the same input in the current version,
+// or nil if the files are compared with the accepted ones.
+func (r *review) compareStoredFiles(in, previous *watchedPath) (found []string) {
+	stamps := in.stamps()
+	for _, path := range slices.Sorted(maps.Keys(stamps)) {
+		old, known := r.previous.Files[path]
+		oldSource := r.g.store.Path(path)
+		if previous != nil {
+			oldSource = previous.source(path)
+			if isSameFile(in.source(path), oldSource) {
+				continue
+			}
+			old, _ = previous.inspect(path, stampOf(oldSource)) // an error sets Unusable
+		} else if !known || old.Stamp == stamps[path] {
+			continue
+		}
+		v, err := in.inspect(path, stamps[path])
+		v.compareEnd(in.source(path), oldSource)
+		if err != nil && !old.Unusable {
+			found = append(found, strings.ReplaceAll(err.Error(), in.source(path), r.g.Name(path)))
+		} else if reason := v.damage(old); reason != "" {
+			found = append(found, r.g.Name(path)+" "+reason)
+		}
+	}
+	return found
+}
+
+// isSameFile reports whether two paths lead to one file, as those of an unchanged file in two versions do.
+func isSameFile(a, b string) bool {
+	first, err := os.Stat(a)
+	second, also := os.Stat(b)
+	return err == nil && also == nil && os.SameFile(first, second)
+}

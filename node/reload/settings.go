@@ -1,0 +1,52 @@
+package reload
+
+import (
+	"cmp"
+	"fmt"
+
+	"quorumta/config"
+	"quorumta/internal/textfile"
+)
+
+// settings is the YAML of a configuration.
+type settings struct {
+	// text may include other files, and complete does not.
+	text, complete []byte
+	// digest covers both the node-specific and the shared part.
+	digest string
+	// data is the data directory, and deployed is set if another tool owns the files.
+	data     string
+	deployed bool
+}
+
+// readSettings reads the configuration file at path.
+func readSettings(path string) (settings, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return settings{}, fmt.Errorf("cannot read the configuration: %w", err)
+	}
+	return parseSettings(path, text)
+}
+
+// parseSettings parses text as the content of the file at path. It validates only the syntax.
+func parseSettings(path string, text []byte) (settings, error) {
+	f, err := config.DecodeLeniently(text, path, "") // reports errors as loading does
+	if err != nil {
+		return settings{}, err
+	}
+	own, shared, err := config.SplitFile(path, text)
+	if err != nil {
+		return settings{}, err
+	}
+	s := settings{text: text, complete: text, digest: own.Digest + shared.Digest, data: f.Data, deployed: f.Cluster.ManagedBy == "files"}
+	if config.HasIncludes(text) {
+		s.complete, _ = config.MergeParts(own, shared, cmp.Or(config.Provenance(text), "the last accepted configuration"))
+	}
+	return s, nil
+}
+
+// withoutIncludes returns the same settings in a form that later edits of included files do not change.
+func (s settings) withoutIncludes() settings {
+	s.text = s.complete
+	return s
+}

@@ -1,0 +1,243 @@
+// Package reload decides which settings and files take effect on a node. A start, a reload, a changed file and a new
+// version of the cluster's configuration all pass the same validation.
+//
+// The validation has two steps. Each changed file is compared with its accepted version. Then the whole configuration
+// is built, and what it would do is compared with what the accepted one does. Only changes are judged, so a
+// configuration that has been accepted or forced is never rejected for the same reason later.
+//
+// A change must not add a defect. The exception is a useless line of a table, which is loaded with the rest of the table
+// and reported. A start prefers the last accepted settings to edited ones with a new defect, but never fails because of one.
+//
+// The gate copies everything that it accepts to a store.LastGood, and makes the node read the copy of whatever it
+// rejects. A copy that cannot be updated is deleted, because an outdated one could restore revoked access. Without a
+// copy, the node keeps the accepted version only in memory, and the gate reports that it would not start.
+package reload
+
+import (
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"quorumta/config"
+	"quorumta/config/store"
+	"quorumta/config/strict"
+	"quorumta/internal/memo"
+	"quorumta/node/relaycheck"
+)
+
+// Options configures a Validator.
+type Options struct {
+	// Path is the configuration file, and Node the name given on the command line, or "".
+	Path, Node string
+	// Build loads a configuration and builds from it what a node would, without running it. Calls do not overlap with
+	// each other or with the function passed to Reload.
+	Build func(text []byte, path string, o config.Options) (*config.File, Findings, error)
+	// Compare returns the defects of a change that neither configuration has by itself. It may be nil. Load, which it
+	// requires, is like Build but reads no tables.
+	Compare func(previous, next *config.File) []strict.Finding
+	Load    func(text []byte, path string, o config.Options) (*config.File, error)
+	// BeforeTrial returns the text with which a node must start instead of an unconfirmed one, and otherwise nil.
+	BeforeTrial func(text []byte) ([]byte, error)
+	// Memo, if set, is the store with which Build and Load share parsed tables.
+	Memo *memo.Store
+}
+
+// Findings describe a configuration that could be loaded.
+type Findings struct {
+	// Fatal errors keep a node from starting, and Deferred errors make some mail fail.
+	Fatal, Deferred strict.ConfigErrors
+	// Open describes the unintended open relays, by the name of the listener.
+	Open map[string]string
+	// OlderOpenings has the descriptions of the same listeners by earlier versions of the check, or "" if one finds nothing.
+	OlderOpenings map[string]map[relaycheck.Version]string
+	// NoMail says why no mail would be accepted, or is "".
+	NoMail string
+	// Revoked names the users whose revoked credentials would work.
+	Revoked []string
+	// Defects returns the harmful findings, or is nil if there are none. It is slow, and is called at most once.
+	Defects func() []strict.Finding
+}
+
+// Trigger is the way in which a configuration reaches a node.
+type Trigger int
+
+const (
+	// TriggerReload is an operator's request. It fails if anything is rejected.
+	TriggerReload Trigger = iota
+	// TriggerForce is like TriggerReload, but rejects only what cannot be loaded.
+	TriggerForce
+	// TriggerPartial is like TriggerReload, but keeps the accepted versions of rejected files, and tolerates existing errors.
+	TriggerPartial
+	// TriggerPush loads settings that the cluster has validated, without this node's rejected files.
+	TriggerPush
+	// TriggerPoll keeps the running settings, and loads the changed files that are not rejected.
+	TriggerPoll
+	// triggerStart is the start of a node.
+	triggerStart
+)
+
+// Rejection is an edit that is not in effect.
+type Rejection struct {
+	// Path is the absolute path of the file, and Reason a sentence that names it.
+	Path, Reason string
+	// Tables names the lookups, nets and lists that read the file, such as "nets.trusted".
+	Tables []string
+
+	// stamp identifies the rejected version, and broken is set if not even force could load it.
+	stamp  string
+	broken bool
+	// unfinished is set if a reload or a start would load it.
+	unfinished bool
+}
+
+// Validator is the validation of one node. It is safe for concurrent use.
+type Validator struct {
+	o     Options
+	path  string // absolute
+	store store.LastGood
+	// wake asks Watch to run the start check.
+	wake chan struct{}
+	// rejected and check are replaced with mu held, and can be read during a validation.
+	rejected atomic.Pointer[[]Rejection]
+	check    atomic.Pointer[startCheck]
+	// substitute holds the loaded settings if they are not those of the file.
+	substitute atomic.Pointer[[]byte]
+	// defects holds those of the running configuration.
+	defects atomic.Pointer[[]strict.Finding]
+
+	mu  sync.Mutex // held during a validation, and guards the rest
+	log *slog.Logger
+	// first is the configuration with which the node has started, and running the one that it has loaded last.
+	first, running *config.File
+	// current is the latest review of the running settings, and accepted its record.
+	current  *review
+	accepted acceptedRecord
+	// installed lists the paths that the running configuration reads from their copies.
+	installed []string
+	// uselessLines is the result of UselessLines.
+	uselessLines []strict.Finding
+	// seen holds the stamps of the files at the previous poll, by path.
+	seen map[string]string
+	// saveError is the latest error in storing the accepted configuration, or "".
+	saveError string
+}
+
+// NewValidator returns a gate that has accepted nothing yet.
+func NewValidator(o Options) *Validator {
+	path, err := filepath.Abs(o.Path)
+	if err != nil {
+		path = o.Path // loading reports the error
+	}
+	g := &Validator{o: o, path: path, store: store.OpenLastGood(path, o.Node), wake: make(chan struct{}, 1), log: slog.New(slog.DiscardHandler)}
+	g.rejected.Store(new([]Rejection))
+	g.substitute.Store(new([]byte))
+	g.defects.Store(new([]strict.Finding))
+	return g
+}
+
+// Reload validates text, or the file if text is nil, and calls install with the configuration to run. After an error,
+// nothing has been accepted.
+func (g *Validator) Reload(route Trigger, text []byte, install func(*config.File) error) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	defer g.expireCheck()
+	s, err := g.settingsFor(route, text)
+	if err != nil {
+		return err
+	}
+	r := g.newReview(route, s)
+	if err := r.run(); err != nil {
+		return err
+	}
+	f := r.outcome.file
+	before := g.rejected.Swap(&r.rejected)
+	err = install(f)
+	g.rejected.Store(before)
+	if err != nil {
+		return err
+	}
+	g.running = f
+	g.installed = r.replaced
+	g.uselessLines = r.uselessLines
+	if route != TriggerPoll {
+		g.substitute.Store(&text)
+	}
+	g.acceptLocked(r)
+	return nil
+}
+
+// settingsFor returns the settings that Reload validates.
+func (g *Validator) settingsFor(route Trigger, text []byte) (settings, error) {
+	switch {
+	case route == TriggerPoll:
+		return g.current.settings.withoutIncludes(), nil
+	case text != nil:
+		return parseSettings(g.o.Path, text)
+	}
+	return readSettings(g.o.Path)
+}
+
+// UselessLines returns the new defects in the tables that the latest Reload has loaded nevertheless.
+func (g *Validator) UselessLines() []strict.Finding {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.uselessLines
+}
+
+// Substitute returns the settings that the node has loaded in place of its file, or nil.
+func (g *Validator) Substitute() []byte { return *g.substitute.Load() }
+
+// RejectsTable reports whether an edit of the named table is not in effect.
+func (g *Validator) RejectsTable(name string) bool {
+	return slices.ContainsFunc(*g.rejected.Load(), func(x Rejection) bool { return slices.Contains(x.Tables, name) })
+}
+
+// Hazards returns the reasons why the valid version at path needs force. previous is the node's current version with
+// its stored files, or nil if it has none.
+func (g *Validator) Hazards(previous *config.File, path string) []string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s, err := readSettings(path)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	r := g.newReview(TriggerReload, s)
+	r.path = path
+	return r.compareVersion(previous)
+}
+
+// Discard replaces each rejected file with its accepted version by calling restore, which reports whether it has
+// changed the file. Discard reports whether any has changed.
+func (g *Validator) Discard(restore func(path string, content []byte) (bool, error)) (changed bool, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.current == nil {
+		return false, nil
+	}
+	g.checkLocked()
+	for _, x := range g.Status().Rejected {
+		content := g.current.settings.complete
+		if x.Path != g.path {
+			if content, err = g.store.File(x.Path); err != nil {
+				continue // the file is new or has no copy, and stays rejected
+			}
+		}
+		restored, err := restore(x.Path, content)
+		if err != nil {
+			return changed, err
+		}
+		changed = changed || restored
+	}
+	return changed, nil
+}
+
+// Path returns the absolute path of the configuration file.
+func (g *Validator) Path() string { return g.path }
+
+// Name returns path relative to the configuration's directory if it is below that, and otherwise unchanged.
+func (g *Validator) Name(path string) string {
+	return strings.TrimPrefix(path, filepath.Dir(g.path)+"/")
+}

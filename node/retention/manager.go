@@ -1,0 +1,209 @@
+package retention
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"quorumta/cluster/control"
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
+)
+
+const (
+	itemName = "retention"
+	// itemVersion is the first format version in which every member obeys the item. Before it, a node uses its own
+	// settings.
+	itemVersion = 12
+	// methodWanted returns the limits in a member's running configuration.
+	methodWanted rpc.Method[struct{}, Limits] = "retention.wanted"
+
+	updateInterval = time.Second
+	callTimeout    = 5 * time.Second
+)
+
+// Cluster is the part of *cluster.Node that a Keeper uses.
+type Cluster interface {
+	rpc.Registry
+	ClusterID() string
+	Map() control.Map
+	Keep(ctx context.Context, x control.Item, content []byte, before uint64, retain int) error
+}
+
+// Standing says how a node's configuration relates to the cluster's.
+type Standing int
+
+const (
+	// Unsettled means that it is behind the stored version, differs from it, or is on trial.
+	Unsettled Standing = iota
+	// OwnFile means that each member's file decides, so a reduction needs the response of every member.
+	OwnFile
+	// Prescribed means that it is the confirmed version, which members that are down will also run.
+	Prescribed
+)
+
+// Options configures a Keeper. All fields are required.
+type Options struct {
+	Node Cluster
+	Name string
+	Call rpc.Transport
+	// Standing is called only by Run.
+	Standing func() Standing
+	// SyncMap waits until the node's cluster map is current.
+	SyncMap func(context.Context) error
+	Audit   func(Change)
+	// Now returns the time, and whether it is trusted.
+	Now func() (time.Time, bool)
+	Log *slog.Logger
+}
+
+// Keeper is one node's part in the agreement. It is safe for concurrent use.
+type Keeper struct {
+	o      Options
+	wanted atomic.Pointer[Limits]
+	// synced is set once the cluster map is not older than this process, and settled once the node has also run
+	// the cluster's configuration.
+	synced, settled atomic.Bool
+
+	mu     sync.Mutex // guards the cache of the decoded item
+	number uint64
+	stored record
+}
+
+// New returns a Keeper for a node that starts with the given settings, and registers its RPC.
+func New(o Options, wanted Limits) *Keeper {
+	k := &Keeper{o: o}
+	k.Want(wanted)
+	methodWanted.Handle(o.Node, func(context.Context, struct{}) (Limits, error) { return *k.wanted.Load(), nil })
+	return k
+}
+
+// Want replaces the node's own settings.
+func (k *Keeper) Want(wanted Limits) { k.wanted.Store(&wanted) }
+
+// Limit returns the value in force. Unless Known is true, it may be too low.
+func (k *Keeper) Limit(key Key) int64 {
+	stored, _ := k.read()
+	return max(stored.Limits[key], (*k.wanted.Load())[key])
+}
+
+// Period is Limit for a duration.
+func (k *Keeper) Period(key Key) time.Duration { return time.Duration(k.Limit(key)) }
+
+// Known reports whether the node knows the cluster's limits. Until then it must delete nothing for its age.
+func (k *Keeper) Known() bool {
+	if !k.synced.Load() {
+		return false
+	}
+	if k.o.Node.Map().Level < itemVersion {
+		return k.settled.Load()
+	}
+	stored, _ := k.read()
+	return len(stored.Limits) > 0
+}
+
+// read returns the stored record, which the caller must not modify, and the number of its item.
+func (k *Keeper) read() (record, uint64) {
+	item := k.o.Node.Map().Newest(itemName)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if item.Number != k.number {
+		k.number = item.Number
+		k.stored = record{}
+		_ = json.Unmarshal([]byte(item.Label), &k.stored) // an unreadable record is replaced like a missing one
+	}
+	return k.stored, k.number
+}
+
+// Run keeps the stored limits up to date until ctx ends. On a restored node, it must start after the backup's items
+// have been stored.
+func (k *Keeper) Run(ctx context.Context) error {
+	for k.o.SyncMap(ctx) != nil {
+		if ctx.Err() != nil {
+			return nil
+		}
+	}
+	k.synced.Store(true)
+	for {
+		if err := k.update(ctx); err != nil {
+			k.o.Log.Debug("failed to update the cluster's retention limits; retrying", "error", err)
+		}
+		select {
+		case <-time.After(timeutil.UntilAlignedTick(updateInterval)):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// update stores a new record if one is due. Only a node whose settings would change the record asks the others.
+func (k *Keeper) update(ctx context.Context) error {
+	wanted := *k.wanted.Load() // before the standing, so that settings on trial never count as confirmed
+	standing := k.o.Standing()
+	if standing != Unsettled {
+		k.settled.Store(true)
+	}
+	m := k.o.Node.Map()
+	self, _ := m.Member(k.o.Name)
+	before, number := k.read()
+	if m.Level < itemVersion || self.Witness || (number == 0 && standing == Unsettled) {
+		return nil
+	}
+	now, trusted := k.o.Now()
+	if alone, _ := before.advance(k.o.Node.ClusterID(), wanted, now); alone.equal(before) {
+		return nil
+	}
+	wanted, complete := k.survey(ctx, m, wanted)
+	next, changes := before.advance(k.o.Node.ClusterID(), wanted, now)
+	mayReduce := trusted && (standing == Prescribed || (standing == OwnFile && complete))
+	if !mayReduce && number != 0 {
+		next = before
+		next.Limits = before.Limits.raisedTo(wanted)
+		changes = nil
+	}
+	if next.equal(before) {
+		return nil
+	}
+	return k.store(ctx, next, number, changes)
+}
+
+// survey raises wanted to the settings of the full nodes, and reports whether all of them have responded.
+func (k *Keeper) survey(ctx context.Context, m control.Map, wanted Limits) (highest Limits, complete bool) {
+	var names []string
+	for _, member := range m.Members {
+		if !member.Witness {
+			names = append(names, member.Name)
+		}
+	}
+	responses := rpc.Responses(methodWanted.CallAll(ctx, k.o.Call, names, callTimeout, struct{}{}))
+	for _, limits := range responses {
+		wanted = wanted.raisedTo(limits)
+	}
+	return wanted, len(responses) == len(names)
+}
+
+// store replaces the item with the given number. It audits the changes first, so that a crash cannot hide one; a
+// failure may therefore repeat a record.
+func (k *Keeper) store(ctx context.Context, next record, number uint64, changes []Change) error {
+	label, err := json.Marshal(next)
+	if err != nil {
+		return fmt.Errorf("cannot encode the limits: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := k.o.SyncMap(ctx); err != nil {
+		return err
+	}
+	if _, newest := k.read(); newest != number {
+		return control.ErrVersionConflict
+	}
+	for _, change := range changes {
+		k.o.Log.Warn(change.Action, "key", change.Key, "details", change.Details)
+		k.o.Audit(change)
+	}
+	return k.o.Node.Keep(ctx, control.Item{Name: itemName, Label: string(label), By: k.o.Name}, nil, number, 1)
+}

@@ -1,0 +1,166 @@
+// Package sandbox lets a command run by root find the files, sockets and programs that the node cannot use
+// as its user and within the sandbox of its systemd unit. Inspecting file modes would miss parent directories,
+// groups and ACLs, so it tries each path, and validates the configuration again, as that user.
+package sandbox
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/config"
+	"quorumta/config/schema"
+	"quorumta/internal/runas"
+	"quorumta/node/setup"
+)
+
+// checkTimeout limits the validation. Tables can be large.
+const checkTimeout = 5 * time.Minute
+
+// UnusablePaths returns messages about the paths that the node cannot use, with their remedies. needs is the result of
+// compile.Needs. fatal means that the node would not start, or could not reach a service.
+func UnusablePaths(ctx context.Context, f *config.File, needs []config.FileRef) (closed []string, fatal bool) {
+	needs = slices.Concat(needs, f.IndirectNeeds())
+	closed, fatal = deniedToNodeUser(ctx, f, needs)
+	if sandbox, ok := installedUnit(f.Path()); ok {
+		for _, b := range sandbox.Blocked(needs) {
+			closed = append(closed, b.Path+" "+b.Reason)
+			fatal = fatal || b.stopsMail()
+		}
+	}
+	return closed, fatal
+}
+
+// BlockedPaths returns the fatal findings of UnusablePaths that concern the systemd unit. It calls needs only if there is one.
+func BlockedPaths(f *config.File, needs func(*config.File) []config.FileRef) []BlockedPath {
+	sandbox, ok := installedUnit(f.Path())
+	if !ok {
+		return nil
+	}
+	return slices.DeleteFunc(sandbox.Blocked(slices.Concat(needs(f), f.IndirectNeeds())), func(b BlockedPath) bool { return !b.stopsMail() })
+}
+
+// stopsMail reports whether the node cannot do without the path.
+func (b BlockedPath) stopsMail() bool {
+	_, err := os.Stat("/run/systemd/system") // without systemd, the unit may never be used
+	return err == nil && b.Key != "log.to" && (!b.Optional || b.Kind == schema.Socket)
+}
+
+// DeniedPaths returns messages about the needs that the node's user lacks the permissions for. Unlike UnusablePaths, it does not
+// consider the systemd unit.
+func DeniedPaths(f *config.File, needs []config.FileRef) []string {
+	runAs, name, ok := nodeUser(f)
+	if !ok {
+		return nil
+	}
+	var skipped []string
+	if dir := filepath.Dir(f.Path()); hasNotStartedAs(dir, f.Data, runAs) {
+		skipped = []string{dir, f.Data}
+	}
+	closed, _ := unusablePaths(f, needs, testedUser{Owner: runAs, name: name}, skipped...)
+	return closed
+}
+
+// deniedToNodeUser is like UnusablePaths, but tests only the permissions of the node's user. Before the first start it ignores
+// the files that init wrote, which that start gives to the user. It returns nothing if the node runs as root.
+func deniedToNodeUser(ctx context.Context, f *config.File, needs []config.FileRef) (closed []string, fatal bool) {
+	runAs, name, ok := nodeUser(f)
+	if !ok {
+		return nil, false
+	}
+	dir, err := filepath.Abs(filepath.Dir(f.Path()))
+	if err != nil {
+		return nil, false
+	}
+	if hasNotStartedAs(dir, f.Data, runAs) {
+		return unusablePaths(f, needs, testedUser{Owner: runAs, name: name}, dir, f.Data)
+	}
+	closed, _ = unusablePaths(f, needs, testedUser{Owner: runAs, name: name})
+	_, fatal = unusablePaths(f, slices.DeleteFunc(slices.Clone(needs), func(n config.FileRef) bool { return n.Kind != schema.Socket }), testedUser{Owner: runAs, name: name})
+	output, err := runCheckAs(ctx, f, runAs)
+	if err != nil {
+		output += err.Error()
+	}
+	known := strings.Join(closed, "\n")
+	for line := range strings.Lines(output) {
+		if before, _, denied := strings.Cut(line, ": permission denied"); denied && !strings.Contains(known, before[strings.LastIndexByte(before, ' ')+1:]+" cannot be read") {
+			closed = append(closed, strings.TrimSpace(line)+": the node runs as user "+name)
+		}
+	}
+	return closed, fatal || err != nil && len(closed) > 0
+}
+
+// hasNotStartedAs reports whether the node has yet to start as runAs. The first-start file stays in the data
+// directory, so there it counts only until runAs owns that directory.
+func hasNotStartedAs(dir, data string, runAs runas.Owner) bool {
+	if _, err := os.Stat(filepath.Join(dir, setup.FirstStartFile)); err == nil {
+		return true
+	}
+	if _, err := os.Stat(filepath.Join(data, setup.FirstStartFile)); err != nil {
+		return false
+	}
+	of, err := runas.Of(data)
+	return err == nil && of.UID() != runAs.UID()
+}
+
+// nodeUser returns the node's user: the configured one, or else the owner of the data directory, since systemd
+// may start the node as that user. ok is false if that is root, or if the caller is not root.
+func nodeUser(f *config.File) (runAs runas.Owner, name string, ok bool) {
+	name, _, _ = strings.Cut(f.User, ":")
+	if name == "" {
+		of, err := runas.Of(f.Data)
+		if errors.Is(err, fs.ErrNotExist) {
+			of, err = runas.Of(filepath.Dir(f.Data)) // the user who will create it
+		}
+		if err != nil {
+			return runAs, "", false
+		}
+		name = strconv.Itoa(of.UID())
+	}
+	runAs, err := runas.Lookup(cmp.Or(f.User, name))
+	if err != nil || runAs.UID() == 0 || os.Geteuid() != 0 {
+		return runAs, "", false // compile.Check reports unknown users
+	}
+	if u, err := user.LookupId(strconv.Itoa(runAs.UID())); err == nil {
+		name = u.Username
+	}
+	return runAs, name, true
+}
+
+// runCheckAs runs this binary's check command as runAs and returns its standard error. That runs the key command, so
+// it does nothing if that command must not get the rights of runAs.
+func runCheckAs(ctx context.Context, f *config.File, runAs runas.Owner) (output string, err error) {
+	if line := f.Encryption.KeyCommand; len(line) > 0 {
+		if allowed, err := CommandAccount(f, line); err != nil || !allowed.Is(runAs) {
+			return "", nil
+		}
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	path, err := filepath.Abs(f.Path())
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	var complaints bytes.Buffer
+	cmd := exec.CommandContext(ctx, program, "check", "--force", "--node", f.Node, "--config", path)
+	cmd.Stderr, cmd.WaitDelay = &complaints, time.Second
+	if err := runAs.Start(cmd, false); err != nil {
+		return "", err
+	}
+	err = cmd.Wait()
+	return complaints.String(), err
+}

@@ -1,0 +1,82 @@
+package sandbox
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/config"
+	"quorumta/internal/encryption"
+	"quorumta/internal/runas"
+)
+
+// MERGED(runas) chooses the account for the commands that a configuration names. Root never runs a command that
+// another account could have chosen or changed, whatever the key "user" says.
+
+// CommandAccount returns the account that runs a command of f. That is the node's user, unless this process is root and
+// another account can modify f, or a file on the command line that root would run. Then the command gets only the rights
+// of that account, or is refused if there may be several.
+func CommandAccount(f *config.File, line []string) (runas.Owner, error) {
+	if os.Geteuid() != 0 {
+		return runas.Current(), nil
+	}
+	configured, err := runas.Lookup(f.User)
+	if err != nil {
+		return runas.Owner{}, err
+	}
+	paths := append(f.Files(), f.Path())
+	if configured.UID() == 0 {
+		paths = append(paths, commandFiles(line)...)
+	}
+	writers, err := findWriters(paths)
+	if err != nil {
+		return runas.Owner{}, fmt.Errorf("cannot find out who can modify the command: %w", err)
+	}
+	if len(writers) == 0 {
+		return configured, nil
+	}
+	// The file could name any account and any group, so the owners of the files come first.
+	name, _, _ := strings.Cut(f.User, ":")
+	if i := slices.IndexFunc(writers, func(w pathWriter) bool { return w.kind == oneUser }); i >= 0 {
+		name = strconv.Itoa(writers[i].id)
+	}
+	account, err := runas.Lookup(name)
+	for _, w := range writers {
+		if err != nil || account.UID() == 0 || !w.includes(account) {
+			return runas.Owner{}, fmt.Errorf("root does not run this command, because %s; make that path writable only by root or by the node's user", w)
+		}
+	}
+	return account, nil
+}
+
+// commandFiles returns the program of a command line, and the arguments that name regular files, which may be scripts.
+func commandFiles(line []string) (paths []string) {
+	program, err := exec.LookPath(line[0])
+	if err != nil {
+		program = line[0] // it could be created before it is run
+	}
+	for _, arg := range line[1:] {
+		path := filepath.Join("/", arg) // commands run in the root directory
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			paths = append(paths, path)
+		}
+	}
+	return append(paths, program)
+}
+
+// KeySource returns the source of the encryption keys of f. Its command runs as CommandAccount says.
+func KeySource(f *config.File) encryption.KeySource {
+	s := f.Encryption.Source()
+	s.Start = func(cmd *exec.Cmd) error {
+		account, err := CommandAccount(f, cmd.Args)
+		if err != nil {
+			return err
+		}
+		return account.Start(cmd, true) // it may use sudo to reach a key manager
+	}
+	return s
+}

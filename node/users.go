@@ -1,0 +1,49 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"quorumta/admin"
+	"quorumta/internal/rpc"
+)
+
+const (
+	// callWebUser is the RPC that reports whether a name can log in to a node's web UI.
+	callWebUser rpc.Method[string, admin.WebUser] = "view.user"
+	// userLookupTimeout is how long the other nodes may take to respond.
+	userLookupTimeout = 3 * time.Second
+)
+
+// registerUserLookup lets the admin server look for a name in the web UI of every node. Nodes can have different
+// login methods, and some have no web UI.
+func (r *webServices) registerUserLookup(o webOptions) {
+	local := func(name string) admin.WebUser {
+		web, user := &o.File.Web, admin.NoWebUser
+		if web.Listen != "" && (len(web.Logins) > 0 || web.OpenID != nil) {
+			user = admin.PossibleWebUser
+		}
+		if r.passwords != nil {
+			switch has, err := r.passwords.Has(name); {
+			case err != nil:
+				user = admin.PossibleWebUser
+			case has:
+				user = admin.KnownWebUser
+			}
+		}
+		return user
+	}
+	callWebUser.Handle(o.Cluster, func(_ context.Context, name string) (admin.WebUser, error) { return local(name), nil })
+	o.Admin.SetWebUsers(func(ctx context.Context, name string) admin.WebUser {
+		ctx, cancel := context.WithTimeout(ctx, userLookupTimeout)
+		defer cancel()
+		user, responses := local(name), callOthers(ctx, o.Cluster, callWebUser, name)
+		if len(responses) < len(o.Cluster.Nodes())-1 {
+			user = max(user, admin.PossibleWebUser)
+		}
+		for _, remote := range responses {
+			user = max(user, remote)
+		}
+		return user
+	})
+}

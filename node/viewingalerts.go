@@ -1,0 +1,169 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"quorumta/admin/alert"
+	"quorumta/admin/api"
+	"quorumta/cluster"
+	"quorumta/cluster/health"
+	"quorumta/internal/rpc"
+)
+
+// callProblems returns a member's report. Older versions have only callAlerts, which returns its own alerts.
+const (
+	callProblems rpc.Method[alert.Request, alert.Report] = "problems.report"
+	callAlerts   rpc.Method[struct{}, []api.Alert]       = "alarms"
+)
+
+// newAlertWatcher returns the node's alert watcher, and makes its list available in the admin API and the metrics.
+func newAlertWatcher(o webOptions) *alert.Watcher {
+	c := o.Cluster
+	down := downSince{}
+	w := alert.New(alert.Options{
+		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.Data, alert.File),
+		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
+		Shortage: o.Shortage, Floating: o.Floating,
+		Cluster: func() alert.Cluster { return observeCluster(c, down) },
+		Sites:   o.Admin.NotableSites,
+		SuspendedHops: func() []string {
+			all, _ := o.Admin.SuspendedHops()
+			return all
+		},
+		Fetch: func(ctx context.Context, node string, q alert.Request) (alert.Report, error) {
+			return fetchProblemReport(ctx, c, node, q)
+		},
+	})
+	callProblems.Handle(c, func(_ context.Context, q alert.Request) (alert.Report, error) { return w.Report(q), nil })
+	callAlerts.Handle(c, func(context.Context, struct{}) ([]api.Alert, error) { return w.Local(), nil })
+	o.Admin.SetProblems(w.FillStatus)
+	if o.Meter != nil {
+		if err := registerProblemMetrics(o.Meter, c, w); err != nil {
+			o.Log.Warn("failed to register the metrics of problems", "error", err)
+		}
+	}
+	return w
+}
+
+// observeCluster returns this node's view of the members and leaders.
+func observeCluster(c *cluster.Node, down downSince) alert.Cluster {
+	nodes := c.Nodes()
+	shards := c.Status()
+	view := alert.Cluster{Peers: map[string]bool{}, Leaders: map[uint16]string{}, Down: down.alerts(nodes, shards, time.Now())}
+	view.Bootstrapping = !slices.ContainsFunc(append(shards, c.ControlStatus()), func(s health.ShardStatus) bool { return s.Term > 1 || s.Leader != "" })
+	for _, n := range nodes {
+		if n.Name != c.Name() {
+			view.Peers[n.Name] = n.Alive
+		}
+		if n.Witness {
+			view.Witnesses = append(view.Witnesses, n.Name)
+		}
+	}
+	for _, s := range shards {
+		view.Leaders[s.ID] = ""
+		if s.Leader == c.Name() || view.Peers[s.Leader] {
+			view.Leaders[s.ID] = s.Leader
+		}
+	}
+	return view
+}
+
+// errRestrictedWitness means that this node is a witness that may learn nothing about mail.
+var errRestrictedWitness = errors.New("a restricted witness may not ask for problems")
+
+// fetchProblemReport returns another node's report. A witness is told nothing, and contributes only what it observes.
+func fetchProblemReport(ctx context.Context, c *cluster.Node, node string, q alert.Request) (alert.Report, error) {
+	if c.Restricted() {
+		return alert.Report{}, errRestrictedWitness
+	}
+	member, _ := c.Map().Member(node)
+	if member.Witness {
+		q.Sites = nil
+		q.FlowCursor = nil
+	}
+	report, err := callProblems.Call(ctx, c.Call, node, q)
+	if member.Witness {
+		report = alert.Report{Observed: report.Observed, Cursor: report.Cursor}
+	}
+	if !errors.Is(err, rpc.ErrNoMethod) {
+		return report, err
+	}
+	alerts, err := callAlerts.Call(ctx, c.Call, node, struct{}{})
+	if err != nil {
+		return alert.Report{}, err
+	}
+	sites, err := callSites.Call(ctx, c.Call, node, "")
+	return alert.OlderReport(alerts, cmp.Or(sites, &api.Sites{}).Sites, q), err
+}
+
+// restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is
+// probably restarting or starting.
+const restartGrace = 5 * time.Minute
+
+// downSince records when each member went down. Only the alert watcher uses it.
+type downSince map[string]time.Time
+
+// alerts returns an alert for each unresponsive member, with the consequences for quorum. A planned absence
+// is a notice.
+func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus, now time.Time) (all []api.Alert) {
+	var dead, alive []string
+	expected, leaving := map[string]bool{}, map[string]bool{}
+	for _, n := range nodes {
+		if n.Alive {
+			alive = append(alive, n.Name)
+			continue
+		}
+		dead = append(dead, n.Name)
+		if _, known := d[n.Name]; !known {
+			d[n.Name] = now
+		}
+		expected[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(d[n.Name]) < restartGrace
+		leaving[n.Name] = n.Leaving
+	}
+	maps.DeleteFunc(d, func(name string, _ time.Time) bool { return !slices.Contains(dead, name) })
+	need := (len(dead)+len(alive))/2 + 1
+	hasLiveLeader := func(s health.ShardStatus) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
+	for _, name := range dead {
+		a := api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone", Subject: name, DocAnchor: "a-node-is-down"}
+		switch spare := len(alive) - need; {
+		case spare < 0 && slices.ContainsFunc(shards, hasLiveLeader):
+			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. "+alert.StartAdvice
+		case spare < 0:
+			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. "+alert.StartAdvice
+		case slices.ContainsFunc(shards, func(s health.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
+			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which. " + alert.StartAdvice
+		case leaving[name]:
+			a.Action = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", api.JoinNames(alive))
+		case spare == 0:
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. %s", api.JoinNames(alive), alert.StartAdvice)
+		case slices.ContainsFunc(shards, func(s health.ShardStatus) bool { return hasNoSpareVoter(s, alive) }):
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. %s", api.JoinNames(alive), alert.StartAdvice)
+		default:
+			a.Action = fmt.Sprintf("Its work has moved to %s. %s", api.JoinNames(alive), alert.StartAdvice)
+		}
+		a.Notice = expected[name] && !a.Critical
+		all = append(all, a)
+	}
+	return all
+}
+
+// hasNoSpareVoter reports whether the shard needs all of its live voters for a quorum.
+func hasNoSpareVoter(s health.ShardStatus, alive []string) bool {
+	voters, up := 0, 0
+	for _, r := range s.Replicas {
+		if !r.Voter {
+			continue
+		}
+		if voters++; slices.Contains(alive, r.Node) {
+			up++
+		}
+	}
+	return up == voters/2+1
+}

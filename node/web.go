@@ -1,0 +1,383 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/sync/errgroup"
+
+	"quorumta/admin"
+	"quorumta/admin/alert"
+	"quorumta/admin/api"
+	"quorumta/admin/webui"
+	"quorumta/admin/webui/auth"
+	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/config"
+	"quorumta/config/value"
+	"quorumta/internal/rpc"
+	"quorumta/internal/textfile"
+	"quorumta/internal/tlsutil"
+	"quorumta/security/clientlimit"
+	"quorumta/security/login"
+	"quorumta/telemetry/mailflow"
+)
+
+// MERGED(viewing) wires the web UI and the alert watcher into a node. It also provides
+// the RPCs through which each node's UI shows the whole cluster.
+
+// webOptions holds the dependencies of the web UI. Fields are required unless noted.
+type webOptions struct {
+	File    *config.File
+	Cluster *cluster.Node
+	Admin   *admin.Server
+	// Shown is the listener's TLS configuration, or nil if there is no certificate.
+	Shown *tls.Config
+	// Logins holds the configured authentication backends.
+	Logins *login.Logins
+	// Guesses tracks failed logins, and Bars returns the lockout shared with SMTP.
+	Guesses *login.Lockout
+	Bars    func() auth.Bars
+	// Ports is the overload protection shared with other listeners.
+	Ports clientlimit.Guard
+	// Gather reads the node's metrics.
+	Gather func() ([]*dto.MetricFamily, error)
+	// These fields are optional. All but Meter are those of alert.Options.
+	Flow        *mailflow.Record
+	DeadLetters func(context.Context) ([]alert.DeadLetter, error)
+	OldMail     func(context.Context) []alert.OldMail
+	Shortage    func() alert.Shortage
+	Floating    alert.Floating
+	Activity    *alert.Activity
+	Expected    func() map[string]time.Duration
+	Meter       metric.Meter
+	// Applications returns the API applications, or nil if the node has no API port.
+	Applications func() []api.Application
+	Log          *slog.Logger
+}
+
+// webServices holds the alert watcher and, if configured, the web UI server.
+type webServices struct {
+	alerts *alert.Watcher
+	webUI  *webui.Server
+	// passwords is nil unless the web UI has a password file.
+	passwords *auth.File
+}
+
+// SetPasswordFile makes a web UI that has a password file read another one. It ignores "".
+func (r *webServices) SetPasswordFile(path string) {
+	if r.passwords != nil && path != "" {
+		r.passwords.SetPath(path)
+	}
+}
+
+// Run runs both until ctx ends.
+func (r *webServices) Run(ctx context.Context) error { return r.Serve(ctx, func() {}) }
+
+// Serve is like Run, and calls listening once the web UI's port is open, or at once if there is none.
+func (r *webServices) Serve(ctx context.Context, listening func()) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return r.alerts.Run(ctx) })
+	if r.webUI != nil {
+		g.Go(func() error { return r.webUI.Run(ctx, listening) })
+	} else {
+		listening()
+	}
+	return g.Wait()
+}
+
+// newWebServices creates the components and registers their RPCs. The cluster must not be running yet.
+func newWebServices(o webOptions) (*webServices, error) {
+	callSites.Handle(o.Cluster, func(_ context.Context, name string) (*api.Sites, error) { return o.Admin.LocalSites(name), nil })
+	o.Admin.SetSiteCollector(siteCollector(o))
+	callApplications.Handle(o.Cluster, func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil })
+	r := &webServices{alerts: newAlertWatcher(o)}
+	r.registerUserLookup(o)
+	if o.File.Web.Listen == "" {
+		return r, nil
+	}
+	var err error
+	if path := o.File.Web.Passwords; path != "" {
+		if r.passwords, err = auth.OpenFile(path); err != nil {
+			return nil, o.File.ErrorAt("web.passwords", err.Error())
+		}
+	}
+	r.webUI, err = newWebServer(o, r.passwords)
+	return r, err
+}
+
+// RPCs for a node's web UI URL, session keys, failed logins, destinations, operation progress, forms and applications.
+const (
+	callWebURL       rpc.Method[struct{}, string]                  = "view.where"
+	callSessionKeys  rpc.Method[[]auth.Key, []auth.Key]            = "view.keys"
+	callLoginFailure rpc.Method[string, struct{}]                  = "view.failure"
+	callSites        rpc.Method[string, *api.Sites]                = "view.sites"
+	callBulkProgress rpc.Method[string, *webui.BulkProgress]       = "view.work"
+	callForm         rpc.Method[webui.FormUpdate, webui.FormState] = "view.form"
+	callApplications rpc.Method[struct{}, []api.Application]       = "view.applications"
+)
+
+// newWebServer creates the web UI server and registers the RPCs that only it needs.
+func newWebServer(o webOptions, passwords *auth.File) (*webui.Server, error) {
+	f := &o.File.Web
+	urls := &peerURLs{cluster: o.Cluster}
+	keys := auth.NewKeys(func(ctx context.Context, local []auth.Key) []auth.Key {
+		urls.current() // even the first page must know where it can fail over to
+		local = withOwner(local, o.Cluster.Name())
+		responses := callOthers(ctx, o.Cluster, callSessionKeys, local)
+		return mergeSessionKeys(local, responses, sessionSigners(o.Cluster.Nodes(), o.Cluster.Map()))
+	})
+	callSessionKeys.Handle(o.Cluster, func(_ context.Context, remote []auth.Key) ([]auth.Key, error) {
+		return keys.Merge(keysOfSigners(sessionSigners(o.Cluster.Nodes(), o.Cluster.Map()), remote)), nil
+	})
+	callWebURL.Handle(o.Cluster, func(context.Context, struct{}) (string, error) { return webURL(o.File), nil })
+	authenticator, err := newAuthenticator(o, keys, passwords)
+	if err != nil {
+		return nil, err
+	}
+	tlsConfig, err := webTLSConfig(o)
+	if err != nil {
+		return nil, err
+	}
+	o.Admin.SetLinkMaker(func(name, role string) string { return webURL(o.File) + authenticator.LoginLink(name, role) })
+	callLoginFailure.Handle(o.Cluster, func(_ context.Context, client string) (struct{}, error) {
+		authenticator.CountFailure(client)
+		return struct{}{}, nil
+	})
+	server, err := webui.New(webui.Options{
+		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.Ports, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
+		Sites: siteCollector(o), SourcePositions: config.SourcePositionMapper, Records: o.Admin,
+		Apps: func(ctx context.Context) []api.Application { return clusterApplications(ctx, o) },
+		UpdateForm: func(ctx context.Context, node string, u webui.FormUpdate) (webui.FormState, error) {
+			return callForm.Call(ctx, o.Cluster.Call, node, u)
+		},
+		BulkProgress: func(ctx context.Context, node, id string) (*webui.BulkProgress, error) {
+			return callBulkProgress.Call(ctx, o.Cluster.Call, node, id)
+		},
+		ClientFor: o.Admin.ClientFor,
+	})
+	if err == nil {
+		callBulkProgress.Handle(o.Cluster, func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil })
+		callForm.Handle(o.Cluster, func(_ context.Context, u webui.FormUpdate) (webui.FormState, error) { return server.UpdateForm(u), nil })
+	}
+	return server, err
+}
+
+// clusterApplications merges the applications of all nodes, since not every node has the API port and key
+// file. It returns nil if none has.
+func clusterApplications(ctx context.Context, o webOptions) (all []api.Application) {
+	remote := callOthers(ctx, o.Cluster, callApplications, struct{}{})
+	remote[o.Cluster.Name()] = o.Applications()
+	for _, node := range slices.Sorted(maps.Keys(remote)) {
+		if remote[node] != nil && all == nil {
+			all = []api.Application{}
+		}
+		for _, a := range remote[node] {
+			if !slices.ContainsFunc(all, func(b api.Application) bool { return a.Name == b.Name }) {
+				all = append(all, a)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b api.Application) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+// siteCollector returns a function that queries every node for the destinations that match a name. The value
+// is nil for a node that does not respond.
+func siteCollector(o webOptions) func(context.Context, string) map[string]*api.Sites {
+	return func(ctx context.Context, name string) map[string]*api.Sites {
+		all := callOthers(ctx, o.Cluster, callSites, name)
+		for _, n := range o.Cluster.Nodes() {
+			if _, responded := all[n.Name]; !responded {
+				all[n.Name] = nil
+			}
+		}
+		all[o.Cluster.Name()] = o.Admin.LocalSites(name)
+		return all
+	}
+}
+
+// webURL returns the base webURL of a node's web UI.
+func webURL(f *config.File) string {
+	if f.Web.URL != "" {
+		return strings.TrimSuffix(f.Web.URL, "/")
+	}
+	host, port, _ := net.SplitHostPort(f.Web.Listen) // already validated
+	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
+		host = f.Hostname
+	}
+	scheme := "https"
+	if f.Web.TLS == "off" {
+		scheme = "http"
+	}
+	return scheme + "://" + net.JoinHostPort(host, port)
+}
+
+// webTLSConfig returns the web UI's TLS configuration, or nil if TLS is off. Client certificates are optional
+// but must come from the cluster CA.
+func webTLSConfig(o webOptions) (*tls.Config, error) {
+	switch {
+	case o.File.Web.TLS == "off":
+		return nil, nil
+	case o.Shown == nil:
+		return nil, o.File.ErrorAt("web", `the web UI has no TLS certificate; configure one, or set web.tls to "off" if a proxy on this host terminates TLS`)
+	}
+	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // used until the CA is rotated
+	if err != nil {
+		return nil, fmt.Errorf("cannot load the cluster CA for the web UI: %w", err)
+	}
+	base := o.Shown.Clone()
+	base.ClientAuth, base.ClientCAs = tls.VerifyClientCertIfGiven, first
+	base.NextProtos = []string{"h2", "http/1.1"}
+	config := base.Clone()
+	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		c := base.Clone()
+		if pool := o.Cluster.AuthorityPool(); pool != nil {
+			c.ClientCAs = pool
+		}
+		c.SessionTicketsDisabled = true // a revoked certificate must not resume an old session
+		return c, nil
+	}
+	return config, nil
+}
+
+// sessionOptions returns the settings of an authenticator that has no external backend.
+func sessionOptions(o webOptions, keys *auth.Keys, passwords *auth.File) auth.Options {
+	return auth.Options{
+		Roles: webRoles(&o.File.Web), Keys: keys, Passwords: passwords, Secure: strings.HasPrefix(webURL(o.File), "https:"), Log: o.Log, FailedLogins: o.Guesses, Lockouts: o.Bars,
+		PermissionsOf: func(cert *x509.Certificate) api.Permissions { return admin.PermissionsOf(o.Cluster.AccessOf(cert)) },
+		Revoked:       o.Admin.WebRevocation, Record: o.Admin.RecordLogin,
+		Entitled: func(name string, since time.Time) bool { return hasAccessSince(o.Cluster.Map(), name, since) },
+	}
+}
+
+// newAuthenticator returns the web UI's authentication, with the configured passwords, backends and OpenID
+// provider.
+func newAuthenticator(o webOptions, keys *auth.Keys, passwords *auth.File) (*auth.Authenticator, error) {
+	f := &o.File.Web
+	authenticator := sessionOptions(o, keys, passwords)
+	authenticator.ShareFailure = func(ctx context.Context, client string) {
+		callLoginFailure.CallAll(ctx, o.Cluster.Call, o.Cluster.LivePeers(), time.Second, client)
+	}
+	var err error
+	if len(f.Logins) > 0 {
+		authenticator.Check = func(ctx context.Context, client netip.Addr, name, password string) (string, error) {
+			return o.Logins.Check(ctx, f.Logins, client, name, password)
+		}
+		authenticator.Fingerprint = func(name string) string { return o.Logins.Proof(f.Logins, name) }
+		authenticator.FingerprintValid = func(ctx context.Context, name, proof string) bool { return o.Logins.Proven(ctx, f.Logins, name, proof) }
+	}
+	if f.OpenID != nil {
+		if authenticator.OpenID, err = newOpenIDProvider(f); err != nil {
+			return nil, o.File.ErrorAt("web.openid", err.Error())
+		}
+	}
+	return auth.New(authenticator), nil
+}
+
+// webRoles returns the configured roles and teams.
+func webRoles(f *value.Web) auth.Roles {
+	roles := auth.Roles{Viewer: f.Roles.Viewer, Operator: f.Roles.Operator, Admin: f.Roles.Admin}
+	for _, t := range f.Teams {
+		roles.Teams = append(roles.Teams, auth.Team{Applications: t.Owners(), Viewer: t.Viewer, Operator: t.Operator, Allow: t.Allow})
+	}
+	return roles
+}
+
+// newOpenIDProvider returns the configured OpenID provider.
+func newOpenIDProvider(f *value.Web) (*auth.OpenID, error) {
+	p := &auth.OpenID{Issuer: f.OpenID.Issuer, ClientID: f.OpenID.ClientID, URL: f.URL, NameClaim: f.OpenID.Name, GroupClaim: f.OpenID.Groups}
+	if f.OpenID.SecretFile != "" {
+		text, err := textfile.Read(f.OpenID.SecretFile)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the OpenID client secret: %w", err)
+		}
+		p.Secret = strings.TrimSpace(string(text))
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: time.Minute}
+	if f.OpenID.CA != "" {
+		roots, err := textfile.Roots(f.OpenID.CA)
+		if err != nil {
+			return nil, fmt.Errorf("cannot load the CA certificates for the OpenID provider: %w", err)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+	}
+	p.Client = &http.Client{Transport: tlsutil.WithSystemRoots(transport), Timeout: 10 * time.Second}
+	return p, nil
+}
+
+// peerURLs caches the web UI URLs of the other nodes.
+type peerURLs struct {
+	cluster *cluster.Node
+
+	mu        sync.Mutex // guards all below
+	known     map[string]string
+	fetchedAt time.Time
+}
+
+// current returns the cached URLs. It refreshes them in the background, so pages never wait: at most every
+// 30 s, or every second while some are missing.
+func (p *peerURLs) current() map[string]string {
+	peers := len(p.cluster.LivePeers())
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if age := time.Since(p.fetchedAt); age > 30*time.Second || (age > time.Second && len(p.known) < peers) {
+		p.fetchedAt = time.Now()
+		go func() {
+			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+			defer cancel()
+			found := callOthers(ctx, p.cluster, callWebURL, struct{}{})
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			next := map[string]string{}
+			for name, at := range p.known {
+				next[name] = at // an unresponsive node may return
+			}
+			for name, at := range found {
+				next[name] = cmp.Or(at, next[name])
+			}
+			p.known = next
+		}()
+	}
+	return p.known
+}
+
+// peerTimeout limits a call to the other members whose context has no earlier deadline.
+const peerTimeout = 30 * time.Second
+
+// callOthers calls all other live members concurrently and returns the successful responses by name.
+func callOthers[Q, A any](ctx context.Context, c *cluster.Node, method rpc.Method[Q, A], q Q) map[string]A {
+	return rpc.Responses(method.CallAll(ctx, c.Call, c.LivePeers(), peerTimeout, q))
+}
+
+// hasAccessSince reports whether the administrator by, as the admin port names callers, has had access
+// continuously since the given time. Callers on the local socket need no grant.
+func hasAccessSince(m control.Map, by string, since time.Time) bool {
+	kind, name, named := strings.Cut(by, " ")
+	if kind == "certificate" && m.Restricted(name) {
+		return false
+	}
+	if _, member := m.Member(name); !named || member || kind != "certificate" && kind != "token" {
+		return true
+	}
+	if kind == "certificate" && name == control.FirstAdministrator {
+		return m.Initial <= since.Unix()
+	}
+	return slices.ContainsFunc(m.Access, func(a control.Access) bool {
+		return a.Name == name && a.Role == control.RoleAdmin && a.Token == (kind == "token") && a.Given <= since.Unix() && time.Now().Unix() < a.Expires
+	})
+}

@@ -1,0 +1,17 @@
+package filter
+
+import (
+	"testing"
+	"time"
+
+	"quorumta/config/strict"
+	"quorumta/config/value"
+)
+
+func TestDefaultsMatchConfiguration(t *testing.T) {
+	declared := strict.WithDefaults(value.Filter{})
+	got := NewServers(ServersOptions{}).o
+	if got.Timeout != time.Duration(declared.Timeout) {
+		t.Errorf("Timeout = %v, but the configuration declares %v", got.Timeout, time.Duration(declared.Timeout))
+	}
+}

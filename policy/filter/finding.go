@@ -1,0 +1,147 @@
+package filter
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"slices"
+
+	"quorumta/mail"
+	"quorumta/mail/header"
+	"quorumta/policy"
+)
+
+// maxHeaderBytes is the size of the largest header that can be modified.
+const maxHeaderBytes = 1 << 20
+
+// AddRecipient adds a recipient, or cancels its earlier removal.
+func (f *Finding) AddRecipient(a mail.Address) {
+	added, known := f.recipientChange(a)
+	switch {
+	case known && !added:
+		f.RemoveRcpt = slices.DeleteFunc(f.RemoveRcpt, func(b mail.Address) bool { return a == b })
+		delete(f.known, a) // an original recipient keeps its DSN parameters
+	case !known:
+		f.AddRcpt, f.known[a] = append(f.AddRcpt, a), true
+	}
+}
+
+// SetRcptParameters sets the RCPT parameters of an added recipient.
+func (f *Finding) SetRcptParameters(a mail.Address, parameters string) {
+	if f.Parameters.Rcpt == nil {
+		f.Parameters.Rcpt = map[mail.Address]string{}
+	}
+	f.Parameters.Rcpt[a] = parameters
+}
+
+// RemoveRecipient removes a recipient, including one that was added earlier.
+func (f *Finding) RemoveRecipient(a mail.Address) {
+	added, known := f.recipientChange(a)
+	if added {
+		f.AddRcpt = slices.DeleteFunc(f.AddRcpt, func(b mail.Address) bool { return a == b })
+	}
+	if added || !known {
+		f.RemoveRcpt, f.known[a] = append(f.RemoveRcpt, a), false
+	}
+}
+
+// recipientChange reports whether a is in AddRcpt, and whether it is in either AddRcpt or RemoveRcpt.
+func (f *Finding) recipientChange(a mail.Address) (added, known bool) {
+	if len(f.known) != len(f.AddRcpt)+len(f.RemoveRcpt) || f.known == nil {
+		f.known = map[mail.Address]bool{}
+		for _, b := range f.AddRcpt {
+			f.known[b] = true
+		}
+		for _, b := range f.RemoveRcpt {
+			f.known[b] = false
+		}
+	}
+	added, known = f.known[a]
+	return added, known
+}
+
+// merge adds the finding of the named filter to those of earlier filters. If several hold the message, the
+// decision names the first.
+func (f *Finding) merge(name string, next Finding) {
+	f.Edits = append(f.Edits, next.Edits...)
+	for _, a := range next.RemoveRcpt {
+		f.RemoveRecipient(a)
+	}
+	for _, a := range next.AddRcpt {
+		f.AddRecipient(a)
+	}
+	for a, text := range next.Parameters.Rcpt {
+		f.SetRcptParameters(a, text)
+	}
+	if next.Sender != nil {
+		f.Sender, f.Parameters.Mail = next.Sender, next.Parameters.Mail
+	}
+	if next.Body != nil {
+		f.Body = next.Body
+	}
+	if next.Decision.Do != "" && (f.Decision.Do == "" || next.Decision.Do != policy.Hold) {
+		f.Decision, f.Found = next.Decision, next.Found
+		f.Decision.Rule = name
+	}
+}
+
+// applyToMail returns a copy of m with the envelope changes applied, for the next filter.
+func (f *Finding) applyToMail(m *Mail) *Mail {
+	changed := *m
+	e := &changed.Envelope
+	if f.Sender != nil {
+		e.From = *f.Sender
+	}
+	present := map[mail.Address]bool{}
+	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(r mail.Recipient) bool {
+		added, known := f.recipientChange(r.Address)
+		present[r.Address] = !known || added
+		return known && !added
+	})
+	for _, a := range f.AddRcpt {
+		if !present[a] {
+			e.Recipients = append(e.Recipients, mail.Recipient{Address: a})
+		}
+	}
+	return &changed
+}
+
+// applyToContent wraps content so that the header edits and the replacement body are applied, for the next
+// filter.
+func (f *Finding) applyToContent(content func() (io.Reader, error)) func() (io.Reader, error) {
+	edits, body := f.Edits, f.Body
+	return func() (io.Reader, error) {
+		r, err := content()
+		if err != nil || len(edits) == 0 && body == nil {
+			return r, err
+		}
+		backoff := bufio.NewReader(r)
+		h, err := header.Read(backoff, maxHeaderBytes)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the message header: %w", err)
+		}
+		h, _ = ApplyEdits(h, edits)
+		head := bytes.NewReader(h.Bytes())
+		if body == nil {
+			return io.MultiReader(head, backoff), nil
+		}
+		other, err := body()
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the replacement message body from a filter: %w", err)
+		}
+		return io.MultiReader(head, &autoCloser{other}), nil
+	}
+}
+
+// autoCloser closes its reader at EOF or on an error.
+type autoCloser struct{ io.ReadCloser }
+
+// Read implements io.Reader.
+func (c *autoCloser) Read(p []byte) (int, error) {
+	n, err := c.ReadCloser.Read(p)
+	if err != nil {
+		_ = c.Close() // nothing more can be read
+	}
+	return n, err
+}

@@ -1,0 +1,149 @@
+package milter
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"sync/atomic"
+
+	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/filter"
+)
+
+// Filter is a milter with its servers. It implements filter.RcptFilter.
+type Filter struct {
+	servers *filter.Servers
+	// ignoresRefused records that the milter did not request recipients that were rejected elsewhere.
+	ignoresRefused atomic.Bool
+	// dir is the directory for large replacement bodies.
+	dir string
+}
+
+// New returns a milter filter. It overrides o.Ping. dir is the directory for temporary files, or "" for the
+// system default.
+func New(o filter.ServersOptions, dir string) *Filter {
+	o.Ping = func(c *filter.Conn) error {
+		t := newSession(c)
+		defer t.Close()
+		return t.negotiate()
+	}
+	return &Filter{servers: filter.NewServers(o), dir: dir}
+}
+
+// Rcpt implements filter.RcptFilter.
+func (f *Filter) Rcpt(ctx context.Context, m *filter.Mail, to mail.Recipient) (policy.Decision, error) {
+	copied := *m
+	copied.Envelope.Recipients = append(slices.Clip(m.Envelope.Recipients), to)
+	var refused policy.Decision
+	t, err := f.withSession(ctx, m.Session, func(t *session) (err error) {
+		refused, err = t.sendEnvelope(&copied)
+		return err
+	})
+	if err != nil {
+		return refused, err
+	}
+	t.park(f, m)
+	if t.verdict.Do != "" {
+		return t.verdict, nil
+	}
+	return refused, nil
+}
+
+// Refused implements filter.RcptFilter. It does not connect if the milter declined such notifications in its
+// last negotiation.
+func (f *Filter) Refused(ctx context.Context, m *filter.Mail, to mail.Recipient, reply mail.Reply) error {
+	if f.ignoresRefused.Load() {
+		return nil
+	}
+	t, err := f.withSession(ctx, m.Session, func(t *session) error {
+		_, err := t.sendEnvelope(m)
+		if err != nil || t.done || t.steps&refusedRcpt == 0 {
+			return err
+		}
+		x, err := t.command(noRcpt, quietRcpt, cmdRcpt, t.refusedMacros(m, reply), "<"+cString(to.Address.String()+">"))
+		t.done = x.accepted
+		return err
+	})
+	if err == nil {
+		t.park(f, m)
+	}
+	return err
+}
+
+// Unknown implements filter.RcptFilter.
+func (f *Filter) Unknown(ctx context.Context, m *filter.Mail, command string) (policy.Decision, error) {
+	var x response
+	t, err := f.withSession(ctx, m.Session, func(t *session) (err error) {
+		if err = t.sendClient(m); err == nil && !t.clientAccepted && t.clientVerdict.Do == "" {
+			x, err = t.command(noUnknown, quietUnknown, cmdUnknown, "", cString(command))
+		}
+		return err
+	})
+	if err == nil {
+		t.park(f, m)
+	}
+	return x.Decision, err
+}
+
+// Servers returns the filter's servers.
+func (f *Filter) Servers() *filter.Servers { return f.servers }
+
+// Begin implements filter.Filter. If the milter rejects a recipient that it has not seen before, the whole
+// message is rejected, because only one reply remains.
+func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) {
+	l := &scan{owner: f, mail: m}
+	t, err := f.withSession(ctx, m.Session, func(t *session) error {
+		refused, err := t.sendEnvelope(m)
+		if err == nil && !t.done && refused.Do != "" {
+			t.verdict, t.done = refused, true
+		}
+		l.session = t
+		if err == nil {
+			err = l.startData()
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	l.session = t
+	return l, nil
+}
+
+// withSession runs exchange on the client's existing milter session. If there is none, or it fails other than
+// by a timeout, exchange runs on a new one.
+func (f *Filter) withSession(ctx context.Context, v *filter.Session, send func(*session) error) (*session, error) {
+	if v != nil {
+		if t, ok := v.Take(f).(*session); ok {
+			t.Begin(ctx)
+			err := send(t)
+			if err == nil {
+				return t, nil
+			}
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				return nil, t.Fail(err)
+			}
+			_ = t.Conn.Close() // the milter may have closed it long ago
+		}
+	}
+	c, err := f.servers.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t := newSession(c)
+	if err = t.negotiate(); err == nil {
+		f.ignoresRefused.Store(t.steps&refusedRcpt == 0)
+		err = send(t)
+	}
+	if err != nil {
+		return nil, t.Fail(err)
+	}
+	return t, nil
+}
+
+func newSession(c *filter.Conn) *session {
+	return &session{wire: wire{c, bufio.NewReader(c), bufio.NewWriter(c)}}
+}

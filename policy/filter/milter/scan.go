@@ -1,0 +1,321 @@
+package milter
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strings"
+
+	"quorumta/mail"
+	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/policy/filter"
+)
+
+const (
+	// maxHeaderBytes limits the header that is sent to a milter, and maxChangeBytes the modifications that it
+	// returns, apart from a replacement body.
+	maxHeaderBytes = 1 << 20
+	maxChangeBytes = 1 << 20
+	// maxChunkBytes is the largest body chunk that all milters accept.
+	maxChunkBytes = 1<<16 - 1
+)
+
+// scan passes one message to a milter.
+type scan struct {
+	*session // nil after Finish has succeeded
+	owner    *Filter
+	mail     *filter.Mail
+	// head buffers the header. It is nil once the header has been sent.
+	head []byte
+	// skip is the command (header or body) that the milter wants no more of.
+	skip byte
+	// body is the replacement body, or nil.
+	body *body
+	// byKey indexes the recipients by normalized address. It is built on demand.
+	byKey map[string][]mail.Address
+}
+
+// startData sends the DATA command and starts buffering the header.
+func (sc *scan) startData() error {
+	sc.head = make([]byte, 0, 4<<10)
+	return sc.step(noData, quietData, cmdData, sc.macros(atData, sc.mail, mail.Address{}))
+}
+
+// step sends a command about the message and records the response, unless the milter is done with the message
+// or skips that command.
+func (sc *scan) step(skipFlag, noReplyFlag uint32, command byte, macros string, data ...string) error {
+	if sc.done || sc.skip == command {
+		return nil
+	}
+	x, err := sc.command(skipFlag, noReplyFlag, command, macros, data...)
+	if err != nil {
+		return err
+	}
+	if x.skip {
+		sc.skip = command
+	}
+	sc.verdict, sc.done = x.Decision, x.accepted || x.Do != ""
+	return nil
+}
+
+// Write implements filter.Scan.
+func (sc *scan) Write(p []byte) (int, error) {
+	n := len(p)
+	if sc.head != nil && !sc.done {
+		from := max(0, len(sc.head)-len("\n\r"))
+		sc.head = append(sc.head, p...)
+		end := headEnd(sc.head, from)
+		switch {
+		case end < 0 && len(sc.head) > maxHeaderBytes:
+			return 0, fmt.Errorf("%w: %w", filter.ErrCannotScan, header.ErrTooLong)
+		case end < 0:
+			return n, nil
+		}
+		p = sc.head[end:]
+		if err := sc.sendHeader(sc.head[:end]); err != nil {
+			return 0, sc.Fail(err)
+		}
+	}
+	for len(p) > 0 && sc.skip != cmdBody && !sc.done {
+		piece := p[:min(len(p), maxChunkBytes)]
+		p = p[len(piece):]
+		if err := sc.sendBodyChunk(piece); err != nil {
+			return 0, sc.Fail(err)
+		}
+	}
+	return n, nil
+}
+
+// headEnd returns the offset of the body, after the first empty line, or -1 if that has not arrived. Bytes
+// before from have already been searched.
+func headEnd(b []byte, from int) int {
+	empty := func(at int) int {
+		for _, line := range []string{"\n", "\r\n"} {
+			if bytes.HasPrefix(b[at:], []byte(line)) {
+				return at + len(line)
+			}
+		}
+		return -1
+	}
+	if end := empty(0); end > 0 {
+		return end
+	}
+	for at := from; ; at++ {
+		i := bytes.IndexByte(b[at:], '\n')
+		if i < 0 {
+			return -1
+		}
+		at += i
+		if end := empty(at + 1); end > 0 {
+			return end
+		}
+	}
+}
+
+// sendHeader sends the header fields and the end of the header. It omits malformed lines, and fields too long
+// for the milter, since a signing milter would sign a truncated field. As in Sendmail and Postfix, values have
+// no final CRLF and are folded with LF.
+func (sc *scan) sendHeader(head []byte) error {
+	sc.head = nil
+	h, err := header.Read(bufio.NewReader(bytes.NewReader(head)), len(head))
+	if err != nil {
+		return err
+	}
+	for _, f := range h {
+		if !filter.IsVisible(f, maxDataBytes(sc.steps)) {
+			continue
+		}
+		value := strings.ReplaceAll(f.Value(), "\r\n", "\n")
+		if sc.steps&leadingSpace == 0 {
+			value = strings.TrimPrefix(value, " ")
+		}
+		if err := sc.step(noHeaders, quietHeaders, cmdHeader, "", cString(f.Name()), cString(value)); err != nil {
+			return err
+		}
+	}
+	return sc.step(noHeadEnd, quietHeadEnd, cmdHeadEnd, sc.macros(atHeadEnd, sc.mail, mail.Address{}))
+}
+
+// sendBodyChunk sends a chunk of the body and records the response.
+func (sc *scan) sendBodyChunk(p []byte) error {
+	if sc.steps&noBody != 0 {
+		sc.skip = cmdBody
+		return nil
+	}
+	_, _ = sc.out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(p)+1)), cmdBody))
+	if _, err := sc.out.Write(p); err != nil {
+		return err
+	}
+	if sc.steps&quietBody != 0 {
+		return nil
+	}
+	response, text, err := sc.receive()
+	if err != nil {
+		return err
+	}
+	x, err := sc.parseResponse(response, text)
+	if err != nil {
+		return err
+	}
+	if x.skip {
+		sc.skip = cmdBody
+	}
+	sc.verdict, sc.done = x.Decision, x.accepted || x.Do != ""
+	return nil
+}
+
+// Finish implements filter.Scan.
+func (sc *scan) Finish(ctx context.Context) (filter.Finding, error) {
+	sc.BindContext(ctx)
+	if sc.head != nil {
+		if err := sc.sendHeader(sc.head); err != nil {
+			return filter.Finding{}, sc.Fail(err)
+		}
+	}
+	f := filter.Finding{Decision: sc.verdict}
+	if !sc.done {
+		var err error
+		if f, err = sc.endMessage(); err != nil {
+			return filter.Finding{}, sc.Fail(err)
+		}
+		sc.inMessage = false
+	}
+	sc.park(sc.owner, sc.mail)
+	sc.session = nil
+	return f, nil
+}
+
+// endMessage sends the end of the message, and reads modifications up to the final verdict.
+func (sc *scan) endMessage() (f filter.Finding, err error) {
+	if names := sc.macros(atEnd, sc.mail, mail.Address{}); names != "" {
+		sc.send(cmdMacro, string(rune(cmdEnd)), names)
+	}
+	sc.send(cmdEnd)
+	for total := 0; ; {
+		response, data, err := sc.receive()
+		if err != nil {
+			return f, err
+		}
+		if response == respBody {
+			if sc.body == nil {
+				sc.body = &body{dir: sc.owner.dir}
+				f.Body = sc.body.open
+			}
+			if err := sc.body.add(data); err != nil {
+				return f, err
+			}
+			continue
+		}
+		if total += len(data) + 1; total > maxChangeBytes {
+			return f, sc.ProtocolError(fmt.Sprintf("more than %d bytes of modifications", maxChangeBytes))
+		}
+		known, err := sc.recordModification(&f, response, data)
+		switch {
+		case err != nil:
+			return f, err
+		case known:
+			continue
+		}
+		x, err := sc.parseResponse(response, data)
+		if x.Do != "" {
+			f.Decision = x.Decision
+		}
+		return f, err
+	}
+}
+
+// errChange reports a modification request with missing arguments.
+var errChange = errors.New("the milter sent an incomplete modification request")
+
+// recordModification adds a modification request to f. It returns false if the response is of another kind.
+func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte) (bool, error) {
+	at := 0
+	if response == respInsHeader || response == respChgHeader {
+		if len(data) < 4 {
+			return false, sc.ProtocolError(errChange.Error())
+		}
+		at, data = int(min(binary.BigEndian.Uint32(data), maxChangeBytes)), data[4:]
+	}
+	args := splitCStrings(data)
+	switch response {
+	case respAddHeader, respInsHeader, respChgHeader:
+		if len(args) < 2 || !header.IsName(args[0]) {
+			return false, sc.ProtocolError(errChange.Error())
+		}
+		e := filter.Edit{Do: filter.EditAdd, At: at, Name: args[0], Value: args[1], MaxFieldSize: maxDataBytes(sc.steps)}
+		if sc.steps&leadingSpace == 0 && e.Value != "" {
+			e.Value = " " + e.Value
+		}
+		switch response {
+		case respInsHeader:
+			e.Do = filter.EditInsert
+		case respChgHeader:
+			e.Do = filter.EditReplace
+		}
+		f.Edits = append(f.Edits, e)
+		return true, nil
+	case respQuarantine:
+		f.Found, f.Decision = mail.Printable(args[0]), policy.Decision{Do: policy.Hold}
+		return true, nil
+	case respSender, respAddRcpt, respAddRcptArgs, respDelRcpt: // envelope changes are handled below
+	default:
+		return false, nil
+	}
+	a, err := sc.parseAddress(args[0])
+	switch {
+	case err != nil || a.IsNull() && response != respSender:
+		return false, sc.ProtocolError("invalid address " + args[0])
+	case response == respSender:
+		f.Sender, f.Parameters.Mail = &a, ""
+		if len(args) > 1 {
+			f.Parameters.Mail = args[1]
+		}
+	case response == respDelRcpt:
+		f.RemoveRecipient(a)
+		for _, same := range sc.matchingRecipients(a) {
+			f.RemoveRecipient(same)
+		}
+	default:
+		if f.AddRecipient(a); response == respAddRcptArgs && len(args) > 1 {
+			f.SetRcptParameters(a, args[1])
+		}
+	}
+	return true, nil
+}
+
+// matchingRecipients returns the recipients that are equivalent to a. Milters may return an address in
+// lowercase or without quotes.
+func (sc *scan) matchingRecipients(a mail.Address) []mail.Address {
+	if sc.byKey == nil {
+		sc.byKey = map[string][]mail.Address{}
+		for _, r := range sc.mail.Envelope.Recipients {
+			sc.byKey[r.Address.Key()] = append(sc.byKey[r.Address.Key()], r.Address)
+		}
+	}
+	return sc.byKey[a.Key()]
+}
+
+// parseAddress parses an address from a milter. Angle brackets are optional, and the domain defaults to our
+// host name.
+func (sc *scan) parseAddress(s string) (mail.Address, error) {
+	s = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(s), "<"), ">")
+	if s != "" && !strings.Contains(s, "@") {
+		s += "@" + sc.mail.Client.Hostname
+	}
+	return mail.ParseAddress(s)
+}
+
+// Close implements filter.Scan.
+func (sc *scan) Close() error {
+	if sc.body != nil {
+		sc.body.close()
+	}
+	if sc.session == nil {
+		return nil
+	}
+	return sc.session.Close()
+}

@@ -1,0 +1,232 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/parser"
+
+	"quorumta/internal/textfile"
+)
+
+// PartialEvaluator finds the possible results of expressions for a class of mail, of which only some variables are known.
+// A part of an expression that uses another variable, or that fails, may have any result.
+type PartialEvaluator struct {
+	Env   *Env
+	Facts *Input
+	// Known lists the variables whose values in Facts hold for all of the mail, as in "sender.domain", and whole
+	// groups, as in "client".
+	Known []string
+	// Precise also evaluates macros such as exists, and follows the branches of a condition with "?".
+	Precise bool
+	// Entries, if not nil, lets Text see through a lookup whose key is not known. It returns those of the table's
+	// values that matter to the caller. key is the key's expression.
+	Entries func(table, key string) []string
+}
+
+// configuredNames are the first parts of the names whose values do not depend on the mail.
+var configuredNames = []string{"nets", "lists", "lookups", "env", "hostname", "hostnames", "zone"}
+
+// Condition reports whether a condition can be true, and whether it can be false.
+func (p PartialEvaluator) Condition(expr string) (canMatch, canFail bool) {
+	if strings.TrimSpace(expr) == "" {
+		return true, false
+	}
+	tree, ok := p.parse(expr)
+	if !ok {
+		return true, true
+	}
+	return p.condition(tree.Expr(), tree.SourceInfo())
+}
+
+// Text returns the distinct values that a string expression can have. complete is false if it can also have
+// others. The empty expression has the value "".
+func (p PartialEvaluator) Text(expr string) (values []string, complete bool) {
+	if strings.TrimSpace(expr) == "" {
+		return []string{""}, true
+	}
+	tree, ok := p.parse(expr)
+	if !ok {
+		return nil, false
+	}
+	values, complete = p.text(tree.Expr(), tree.SourceInfo())
+	slices.Sort(values)
+	return slices.Compact(values), complete
+}
+
+// Determines reports whether a template, which may be nil, has the same value for all of the mail.
+func (p PartialEvaluator) Determines(t *Template) bool {
+	return t == nil || !slices.ContainsFunc(t.parts, func(x templatePart) bool {
+		if x.source == "" {
+			return false
+		}
+		tree, ok := p.parse(x.source)
+		return !ok || !p.isKnown(tree.Expr())
+	})
+}
+
+// parse returns the syntax tree of expr.
+func (p PartialEvaluator) parse(expr string) (*ast.AST, bool) {
+	if p.Precise {
+		return p.Env.parse(syntaxKind, expr)
+	}
+	return p.Env.parse(macroKind, expr)
+}
+
+// parseWithMacros returns the syntax tree of an expression, and reports false for a syntax error.
+func (e *Env) parseWithMacros(expr string) (*ast.AST, bool) {
+	parsed, issues := e.conditions.env.Parse(string(textfile.NormalizeUnquotedSpaces([]byte(expr))))
+	if issues.Err() != nil {
+		return nil, false
+	}
+	return parsed.NativeRep(), true
+}
+
+// condition implements Condition for a subtree.
+func (p PartialEvaluator) condition(e ast.Expr, info *ast.SourceInfo) (canMatch, canFail bool) {
+	switch function, args := e.AsCall().FunctionName(), e.AsCall().Args(); function {
+	case operators.LogicalNot:
+		canFail, canMatch = p.condition(args[0], info)
+		return canMatch, canFail
+	case operators.LogicalAnd, operators.LogicalOr:
+		leftMatch, leftFail := p.condition(args[0], info)
+		rightMatch, rightFail := p.condition(args[1], info)
+		if function == operators.LogicalAnd {
+			return leftMatch && rightMatch, leftFail || rightFail
+		}
+		return leftMatch || rightMatch, leftFail && rightFail
+	case operators.Conditional:
+		if p.Precise {
+			first, second := p.condition(args[0], info)
+			firstMatch, firstFail := p.condition(args[1], info)
+			secondMatch, secondFail := p.condition(args[2], info)
+			return (first && firstMatch) || (second && secondMatch), (first && firstFail) || (second && secondFail)
+		}
+	}
+	if !p.isKnown(e) {
+		return true, true
+	}
+	if source, err := parser.Unparse(e, info, parser.EscapeIdentifiers(true)); err == nil {
+		if c, err := p.Env.Condition(source, partialGroups...); err == nil {
+			if matched, err := c.Eval(p.Facts); err == nil {
+				return matched, !matched
+			}
+		}
+	}
+	return true, true
+}
+
+// partialGroups are the groups of variables that can be known.
+var partialGroups = []string{"client", "sender", "rcpt", "message", "from", "spf", "asked"}
+
+// text implements Text for a subtree.
+func (p PartialEvaluator) text(e ast.Expr, info *ast.SourceInfo) (values []string, complete bool) {
+	if args := e.AsCall().Args(); e.AsCall().FunctionName() == operators.Conditional {
+		canMatch, canFail := p.condition(args[0], info)
+		complete = true
+		for i, possible := range []bool{canMatch, canFail} {
+			if possible {
+				more, all := p.text(args[1+i], info)
+				values, complete = append(values, more...), complete && all
+			}
+		}
+		return values, complete
+	}
+	if source, err := parser.Unparse(e, info, parser.EscapeIdentifiers(true)); err == nil && p.isKnown(e) {
+		if value, ok := p.evalText(source); ok {
+			return []string{value}, true
+		}
+	}
+	if table := lookupTable(e); table != "" && p.Entries != nil {
+		return p.lookupText(table, e.AsCall(), info)
+	}
+	return nil, false
+}
+
+// evalText returns the value of an expression whose variables are known.
+func (p PartialEvaluator) evalText(source string) (value string, ok bool) {
+	t, err := p.Env.Text(source, partialGroups...)
+	if err == nil {
+		value, err = t.Eval(p.Facts)
+	}
+	return value, err == nil
+}
+
+// lookupText implements Text for a call of find or get whose key or default value is not known.
+func (p PartialEvaluator) lookupText(table string, call ast.CallExpr, info *ast.SourceInfo) (values []string, complete bool) {
+	args := call.Args()
+	key, err := parser.Unparse(args[0], info, parser.EscapeIdentifiers(true))
+	if err != nil {
+		return nil, false
+	}
+	if p.isKnown(args[0]) {
+		var value string
+		if value, complete = p.evalText("lookups.`" + table + "`." + call.FunctionName() + "(" + key + ")"); value != "" {
+			return []string{value}, true
+		}
+	} else {
+		values = p.Entries(table, key)
+	}
+	if len(args) < 2 {
+		return values, false
+	}
+	defaults, all := p.text(args[1], info)
+	return slices.Concat(values, defaults), complete && all
+}
+
+// lookupTable returns the name of the table if e calls find or get, and otherwise "".
+func lookupTable(e ast.Expr) string {
+	call := e.AsCall()
+	if name := call.FunctionName(); (name != queryFind && name != queryGet) || !call.IsMemberFunction() || len(call.Args()) == 0 {
+		return ""
+	}
+	if target := call.Target().AsSelect(); target.Operand().AsIdent() == "lookups" {
+		return target.FieldName()
+	}
+	return ""
+}
+
+// ResultTables returns the names of the tables whose values a string expression can return unchanged.
+func (e *Env) ResultTables(expr string) (names []string) {
+	p := PartialEvaluator{Env: e, Facts: &Input{Fields: Fields{Queries: NewOfflineCache()}}, Entries: func(table, _ string) []string {
+		names = append(names, table)
+		return nil
+	}}
+	p.Text(expr)
+	return names
+}
+
+// loopMacros are the macros whose first argument declares a variable.
+var loopMacros = []string{operators.All, operators.Exists, operators.ExistsOne, operators.Map, operators.Filter}
+
+// isKnown reports whether all variables in e are known.
+func (p PartialEvaluator) isKnown(e ast.Expr) bool {
+	var parts []ast.Expr
+	switch e.Kind() {
+	case ast.LiteralKind:
+		return true
+	case ast.IdentKind:
+		return slices.Contains(configuredNames, e.AsIdent()) || slices.Contains(p.Known, e.AsIdent())
+	case ast.SelectKind:
+		operand := e.AsSelect().Operand()
+		return slices.Contains(p.Known, operand.AsIdent()+"."+e.AsSelect().FieldName()) || p.isKnown(operand)
+	case ast.CallKind:
+		if parts = slices.Clone(e.AsCall().Args()); e.AsCall().IsMemberFunction() {
+			parts = append(parts, e.AsCall().Target())
+		}
+		if slices.Contains(loopMacros, e.AsCall().FunctionName()) && len(parts) > 0 {
+			p.Known = append(slices.Clone(p.Known), parts[0].AsIdent()) // the loop variable is known if the list is
+		}
+	case ast.ListKind:
+		parts = e.AsList().Elements()
+	case ast.MapKind:
+		for _, entry := range e.AsMap().Entries() {
+			parts = append(parts, entry.AsMapEntry().Key(), entry.AsMapEntry().Value())
+		}
+	default:
+		return false
+	}
+	return !slices.ContainsFunc(parts, func(part ast.Expr) bool { return !p.isKnown(part) })
+}

@@ -1,0 +1,226 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"quorumta/cluster/group"
+	"quorumta/internal/errutil"
+	"quorumta/internal/timeutil"
+	"quorumta/mail"
+	"quorumta/queue/batch"
+	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/leader"
+	"quorumta/queue/query"
+	"quorumta/queue/search/syntax"
+	"quorumta/queue/state"
+)
+
+// List returns a page of the selected messages, in ID order, starting after the cursor.
+func (q *Queue) List(ctx context.Context, s query.Selection, cursor string, limit int) (query.Page, error) {
+	return q.queries.List(ctx, s, cursor, limit)
+}
+
+// Count counts the queued messages of all shards.
+func (q *Queue) Count(ctx context.Context) (query.Totals, error) { return q.queries.Count(ctx) }
+
+// AgeBounds returns the upper bounds of the age histogram's buckets.
+func AgeBounds() []time.Duration { return query.AgeBounds[:] }
+
+// CountSelected counts the selected messages of all shards. Unless by is "", it also counts their queued
+// recipients by age and by "domain", "host" (the last one tried), "sender" or "application".
+func (q *Queue) CountSelected(ctx context.Context, s query.Selection, by string) (query.SelectionCounts, error) {
+	return q.queries.CountSelected(ctx, s, by)
+}
+
+// Show returns a message and its history. The message is nil if it has completed. The error is ErrNotFound if
+// neither exists.
+func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
+	if err := q.checkShardExists(id); err != nil {
+		return nil, nil, err
+	}
+	m, history, err := q.queries.Show(ctx, id)
+	if err == nil && m == nil && len(history) == 0 {
+		err = fmt.Errorf("%w: %s", leader.ErrNotFound, id)
+	}
+	q.reveal(m, history)
+	return m, history, err
+}
+
+// checkShardExists returns ErrNotFound if the ID belongs to a shard that the cluster does not have.
+func (q *Queue) checkShardExists(id mail.MessageID) error {
+	if !slices.Contains(q.members.Shards(), id.Shard()) {
+		return fmt.Errorf("%w: %s: the cluster has no shard %d", leader.ErrNotFound, id, id.Shard())
+	}
+	return nil
+}
+
+// Events calls f for each history record of one message, or of all messages if id is "". Within each shard,
+// completed messages come first, by day, and then queued ones, each in ID order. With follow it continues with
+// new records, in log order per shard, until ctx ends (it then returns nil) or f returns false. It returns an
+// error if f falls too far behind.
+func (q *Queue) Events(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
+	return q.queries.Events(ctx, id, follow, f)
+}
+
+// Search returns queued and completed messages that match the query, starting below the cursor ("" for the
+// newest). It returns within a few seconds; the result's cursor continues the search.
+func (q *Queue) Search(ctx context.Context, terms syntax.Query, cursor string, limit int) (query.SearchResult, error) {
+	return q.queries.Search(ctx, terms, cursor, limit)
+}
+
+// Follow calls f for each new history record until ctx ends (it then returns nil) or f returns false. It
+// returns an error if f falls too far behind.
+func (q *Queue) Follow(ctx context.Context, f func(state.Record) bool) error {
+	return q.queries.Follow(ctx, f)
+}
+
+// Backlog returns the domains with queued mail, largest backlog first, and the time of the measurement.
+// missing describes the sources that did not respond.
+func (q *Queue) Backlog(ctx context.Context) (domains []query.Backlog, asOf time.Time, missing []string, err error) {
+	return q.queries.Backlog(ctx)
+}
+
+// Outcomes counts the outcomes of delivery attempts, by hour and by domain.
+func (q *Queue) Outcomes(ctx context.Context, req query.AttemptStatsQuery) (query.AttemptStats, error) {
+	return q.queries.Outcomes(ctx, req)
+}
+
+// Action is an operation that an operator performs on a message.
+type Action string
+
+// The operations.
+const (
+	ActionHold    Action = "hold"
+	ActionRelease Action = "release"
+	ActionRetry   Action = "retry"
+	ActionRemove  Action = "remove"
+	// ActionResume releases a message that was suspended when a backup was restored.
+	ActionResume Action = "resume"
+	// ActionReroute sends a message to Change.Hosts.
+	ActionReroute Action = "reroute"
+)
+
+const (
+	// operationTimeout limits how long an operation is retried.
+	operationTimeout = 30 * time.Second
+	// leaderTimeout is how long an operation waits for an election before it concludes that the shard has no
+	// quorum.
+	leaderTimeout = 5 * time.Second
+	// operationPageSize is how many messages of a shard ChangeAll handles at a time.
+	operationPageSize = batch.MaxGroups
+)
+
+// Operate performs an operation on a message and records the operator and the reason. An operation that
+// changes nothing, such as holding a held message, succeeds. Operate returns ErrNotFound if the message is not
+// queued, and ErrUnavailable if the shard does not respond. The error also matches group.ErrUnknownOutcome
+// if the operation was proposed and may still take effect.
+func (q *Queue) Operate(ctx context.Context, action Action, id mail.MessageID, by, reason string) error {
+	events, err := Change{Act: action, By: by, Reason: reason}.events()
+	if err != nil {
+		return err
+	}
+	if err := q.checkShardExists(id); err != nil {
+		return err
+	}
+	return q.commitOperation(ctx, event.Group{ID: id, Events: events})
+}
+
+// OperateAll performs an operation on all selected messages and returns how many it changed.
+func (q *Queue) OperateAll(ctx context.Context, action Action, s query.Selection, by, reason string) (int, error) {
+	return q.countChanged(ctx, Change{Act: action, By: by, Reason: reason}, s)
+}
+
+// Reroute sends a message to the given hosts instead of those that the routers choose. An empty list restores
+// normal routing. The errors are those of Operate.
+func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, by, reason string) error {
+	if err := q.checkShardExists(id); err != nil {
+		return err
+	}
+	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Rerouted{By: by, Hosts: hosts, Why: reason}}})
+}
+
+// countChanged is ChangeAll for callers that need only the number of changed messages.
+func (q *Queue) countChanged(ctx context.Context, c Change, s query.Selection) (n int, err error) {
+	err = q.ChangeAll(ctx, c, s, func(e Effect) {
+		if e.Skipped == "" && !e.Unknown {
+			n++
+		}
+	})
+	return n, err
+}
+
+// commitOperation proposes an operation, a group with one event, until its result is known.
+func (q *Queue) commitOperation(ctx context.Context, g event.Group) error {
+	_, err := q.commitChange(ctx, g, false)
+	return err
+}
+
+// commitChange is commitOperation, and also reports whether the message changed. tried means that an earlier
+// proposal by the caller had an unknown outcome.
+func (q *Queue) commitChange(ctx context.Context, g event.Group, tried bool) (changed bool, err error) {
+	start := q.clock.Now()
+	if err := q.checkFormatVersion(g); err != nil {
+		return false, err
+	}
+	shard := g.ID.Shard()
+	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
+	unknown = unknown || tried
+	switch {
+	case err != nil:
+		return false, markOutcomeUnknown(err, unknown)
+	case result.OK(), result == state.Stale: // an earlier proposal may be why this one had no effect
+		return result.OK() || unknown, nil
+	case result == state.UnknownMessage && unknown:
+		err := q.confirmFromHistory(ctx, g.ID, g.Events[0], start)
+		return err == nil, err
+	case result == state.UnknownMessage:
+		return false, fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, g.ID)
+	}
+	return false, fmt.Errorf("the queue did not apply the change to message %s (result %q); check the message with quorumta queue show, then try again", g.ID, result)
+}
+
+// markOutcomeUnknown makes an error match group.ErrUnknownOutcome if a proposal may have been committed, or may
+// still be.
+func markOutcomeUnknown(err error, unknown bool) error {
+	if err == nil || !unknown {
+		return err
+	}
+	return errutil.Mark(err, group.ErrUnknownOutcome)
+}
+
+// proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout
+// passes or the shard stays without a leader. unknown is true if an earlier try may also have been committed.
+func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, unknown bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+	defer cancel()
+	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+		v := propose(ctx)
+		if v.Definite() {
+			return v.Result, unknown, nil
+		}
+		unknown = unknown || !v.NotProposed()
+		if !timeutil.Sleep(ctx, wait) {
+			return 0, unknown, fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, shard, v.Error())
+		}
+		if err := q.awaitLeader(ctx, shard); err != nil {
+			return 0, unknown, err
+		}
+	}
+}
+
+// awaitLeader waits up to leaderTimeout for the shard to have a leader. It returns ErrUnavailable if none
+// appears.
+func (q *Queue) awaitLeader(ctx context.Context, shard uint16) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	for q.members.Leader(shard) == "" {
+		if !timeutil.Sleep(ctx, 20*time.Millisecond) {
+			return noLeaderError(shard)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,135 @@
+package queue
+
+import (
+	"strings"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/search"
+	"quorumta/queue/search/syntax"
+	"quorumta/queue/state"
+)
+
+// bounceState says whether a bounce has reached its addressee.
+type bounceState string
+
+// The states of a bounce.
+const (
+	bounceQueued    bounceState = "queued"
+	bounceDelivered bounceState = "delivered"
+	bounceFailed    bounceState = "failed"
+	bounceRemoved   bounceState = "removed"
+	// bounceUnknown means that the bounce's history has expired or cannot be read.
+	bounceUnknown bounceState = "unknown"
+)
+
+// bounceResult is a DSN that reports failed recipients.
+type bounceResult struct {
+	ID    mail.MessageID
+	To    mail.Address
+	State bounceState
+	// Reply is the last reply for the addressee.
+	Reply mail.Reply
+}
+
+// maxBounceMerges limits the chain that followMergedBounce walks. A bounce names the oldest of its siblings, which names the result.
+const maxBounceMerges = 4
+
+// bounceMergeReason starts the only trace that a merge left before format version 12.
+const bounceMergeReason = "merged into a single DSN"
+
+// followMergedBounce returns a bounce or, if it was merged, the one that took its place. history returns a message's records,
+// or nil if they are unavailable.
+func followMergedBounce(id mail.MessageID, history func(mail.MessageID) []state.Record) bounceResult {
+	for range maxBounceMerges {
+		records := history(id)
+		if len(records) == 0 || records[0].Event.Kind() != event.KindAccepted {
+			break
+		}
+		last := len(records) - 1
+		for last > 0 && records[last].Event.Kind() == event.KindReturned { // an attempt that the removal has stopped
+			last--
+		}
+		removed, ok := records[last].Event.(*event.Removed)
+		if ok && removed.MergedInto == "" && strings.HasPrefix(removed.Why, bounceMergeReason) {
+			break
+		}
+		if !ok || removed.MergedInto == "" {
+			return summarizeBounce(records)
+		}
+		id = removed.MergedInto
+	}
+	return bounceResult{ID: id, State: bounceUnknown}
+}
+
+// readBounceResult is followMergedBounce for a bounce in a replica. It reads no history while the bounce is queued for its addressee.
+func readBounceResult(r state.Reader, id mail.MessageID) bounceResult {
+	if phase, queued := state.PhaseOf(r, id, 0); queued && phase.IsQueued() {
+		return bounceResult{ID: id, State: bounceQueued}
+	}
+	return followMergedBounce(id, func(id mail.MessageID) []state.Record {
+		records, _ := state.History(r, id)
+		return records
+	})
+}
+
+// findUnreportedRecipients returns the failed recipients of a message about whom its sender has not been told: those whose bounces
+// have failed, even if no sweep has recorded that yet, and those whose bounces are still queued.
+func findUnreportedRecipients(r state.Reader, id mail.MessageID) (dead, waiting []uint32) {
+	for _, owed := range state.PendingBounces(r, id) {
+		result := bounceFailed
+		if !owed.Failed {
+			result = readBounceResult(r, owed.ID).State
+		}
+		if result == bounceQueued {
+			waiting = append(waiting, owed.Recipients...)
+		} else if result != bounceDelivered {
+			dead = append(dead, owed.Recipients...)
+		}
+	}
+	return dead, waiting
+}
+
+// summarizeBounce returns the best result among a bounce's addressee and the recipients that replaced it. The copy
+// that a postmaster may get does not count.
+func summarizeBounce(history []state.Record) bounceResult {
+	a := history[0].Event.(*event.Accepted)
+	bounce := bounceResult{ID: a.ID, To: a.Envelope.Recipients[0].Address, State: bounceUnknown}
+	recipients := search.Recipients(history, nil, time.Time{})
+	isAddressee := make([]bool, len(recipients))
+	replaced := make([]bool, len(recipients))
+	isAddressee[0] = true
+	for n := range recipients {
+		if parent := recipients[n].Parent; parent > 0 {
+			isAddressee[n] = isAddressee[parent-1]
+			replaced[parent-1] = true
+		}
+	}
+	rank := map[bounceState]int{bounceRemoved: 1, bounceFailed: 2, bounceQueued: 3, bounceDelivered: 4}
+	for n := range recipients {
+		r := &recipients[n]
+		if !isAddressee[n] || (replaced[n] && r.State == search.Expanded) {
+			continue
+		}
+		if result := bounceStateOf(r.State); rank[result] > rank[bounce.State] {
+			bounce.State = result
+			bounce.Reply = r.Last.Reply
+		}
+	}
+	return bounce
+}
+
+// bounceStateOf converts the state of a recipient that nobody has replaced. An alias that discards mail has
+// received it.
+func bounceStateOf(recipient string) bounceState {
+	switch recipient {
+	case syntax.Delivered, search.Expanded:
+		return bounceDelivered
+	case syntax.Failed, syntax.Expired, syntax.Bounced:
+		return bounceFailed
+	case syntax.Removed:
+		return bounceRemoved
+	}
+	return bounceQueued
+}

@@ -1,0 +1,115 @@
+package content
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"sync/atomic"
+
+	"quorumta/internal/tempfile"
+)
+
+// MERGED(spool) buffers an upload in memory, overflowing to local disk, so that it can be resent to another
+// shard. Nothing is synced or survives the process.
+
+// MaxSpoolMemoryBytes is the total memory for all files of a SpoolPool, in bytes. The rest goes to disk.
+const MaxSpoolMemoryBytes = 32 << 20
+
+// maxIdleSpoolFiles limits the disk files kept for reuse.
+const maxIdleSpoolFiles = 64
+
+// SpoolPool creates spool files and reuses their inodes, because creating and deleting one took a millisecond on
+// ext4. It is safe for concurrent use.
+type SpoolPool struct {
+	dir  string
+	idle chan *tempfile.File // empty
+	free atomic.Int64        // bytes of memory that may still be held
+}
+
+// NewSpoolPool returns a SpoolPool that uses dir, or the system's temporary directory if dir is "".
+func NewSpoolPool(dir string) *SpoolPool {
+	r := &SpoolPool{dir: dir, idle: make(chan *tempfile.File, maxIdleSpoolFiles)}
+	r.free.Store(MaxSpoolMemoryBytes)
+	return r
+}
+
+// SpoolFile is spooled content, in memory and then encrypted on disk. It is not safe for concurrent use.
+type SpoolFile struct {
+	spool *SpoolPool
+	parts [][]byte       // before what is in f
+	held  int64          // bytes of memory
+	f     *tempfile.File // nil before it is needed
+}
+
+// Create makes an empty file.
+func (r *SpoolPool) Create() *SpoolFile { return &SpoolFile{spool: r} }
+
+// open returns an empty file.
+func (r *SpoolPool) open() (*tempfile.File, error) {
+	select {
+	case f := <-r.idle:
+		return f, nil
+	default:
+	}
+	f, err := tempfile.Create(r.dir, "upload-*")
+	if err != nil {
+		return nil, fmt.Errorf("cannot create a spool file: %w", err)
+	}
+	return f, nil
+}
+
+// Add appends a part. Parts kept in memory are not copied and must not be modified.
+func (sf *SpoolFile) Add(part []byte) (err error) {
+	if sf.f == nil {
+		n := int64(cap(part))
+		if sf.spool.free.Add(-n) >= 0 {
+			sf.parts = append(sf.parts, part)
+			sf.held += n
+			return nil
+		}
+		sf.spool.free.Add(n)
+		sf.f, err = sf.spool.open()
+		if err != nil {
+			return err
+		}
+	}
+	if _, err := sf.f.Write(part); err != nil {
+		return fmt.Errorf("cannot write the spool file: %w", err)
+	}
+	return nil
+}
+
+// OnDisk reports whether new parts go to disk, in which case they are not retained.
+func (sf *SpoolFile) OnDisk() bool { return sf.f != nil }
+
+// Reader reads what has been added so far, from its start.
+func (sf *SpoolFile) Reader() io.Reader {
+	var all []io.Reader
+	for _, p := range sf.parts {
+		all = append(all, bytes.NewReader(p))
+	}
+	if sf.f != nil {
+		all = append(all, sf.f.Reader())
+	}
+	return io.MultiReader(all...)
+}
+
+// Close discards the content and releases its memory and file.
+func (sf *SpoolFile) Close() error {
+	sf.spool.free.Add(sf.held)
+	f := sf.f
+	sf.parts = nil
+	sf.held = 0
+	sf.f = nil
+	if f == nil {
+		return nil
+	}
+	if f.Reset() == nil {
+		select {
+		case sf.spool.idle <- f:
+			return nil
+		default:
+		}
+	}
+	return f.Close()
+}

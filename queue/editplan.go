@@ -1,0 +1,158 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// MERGED(edit) converts an operator's requested changes to a message's recipients into an Edited event. It is
+// pure.
+
+const (
+	// maxEditChanges is how many recipients one edit may name.
+	maxEditChanges = 1000
+	// maxRecipientsAfterEdit limits a message's total recipients.
+	maxRecipientsAfterEdit = 250_000
+)
+
+// ErrRefused means that the edit does not apply to the message. The wrapping error gives the reason.
+var ErrRefused = errors.New("the recipients were not changed")
+
+// RecipientEdit is an operator's requested change to the recipients.
+type RecipientEdit struct {
+	// Drop lists queued recipients to remove without a DSN.
+	Drop []mail.Address
+	// Add lists additional recipients.
+	Add []mail.Address
+	// Replace lists recipients whose mail goes to another address.
+	Replace []Replacement
+	// WithoutCopies treats blind copies as if they were not recipients.
+	WithoutCopies bool
+}
+
+// Replacement is an address in the place of another.
+type Replacement struct{ Old, New mail.Address }
+
+// Size returns the number of requested changes.
+func (req *RecipientEdit) Size() int { return len(req.Drop) + len(req.Add) + len(req.Replace) }
+
+// planEdit returns the event that applies the changes to m, or nil if nothing remains to be done. On a retry,
+// since is the recipient count at the first try, so that changes are not repeated; otherwise it is 0. Errors
+// wrap ErrRefused.
+func planEdit(m *state.Message, req *RecipientEdit, since int) (*event.Edited, error) {
+	switch n := req.Size(); {
+	case n == 0:
+		return nil, fmt.Errorf("%w: specify recipients to drop, add or replace", ErrRefused)
+	case n > maxEditChanges:
+		return nil, fmt.Errorf("%w: %d recipients were specified, but the limit is %d", ErrRefused, n, maxEditChanges)
+	case len(m.Recipients)+n > maxRecipientsAfterEdit:
+		return nil, fmt.Errorf("%w: a message can have at most %d recipients", ErrRefused, maxRecipientsAfterEdit)
+	}
+	p := editPlanner{
+		m: m, since: since, queued: map[string][]uint32{}, used: map[uint32]bool{},
+		edited: event.Edited{Count: uint32(len(m.Recipients))},
+	}
+	for i := range m.Recipients {
+		if r := &m.Recipients[i]; r.Phase.IsQueued() && r.Item == "" && (!r.Copy || !req.WithoutCopies) {
+			p.queued[r.Address.Key()] = append(p.queued[r.Address.Key()], uint32(i))
+		}
+	}
+	if len(p.queued) == 0 && req.WithoutCopies && since == 0 {
+		return nil, fmt.Errorf("%w: the message has no queued recipient", ErrRefused)
+	}
+	for _, a := range req.Drop {
+		if err := p.drop(a); err != nil {
+			return nil, err
+		}
+	}
+	for _, r := range req.Replace {
+		if err := p.replace(r); err != nil {
+			return nil, err
+		}
+	}
+	for _, a := range req.Add {
+		p.add(a)
+	}
+	if len(p.edited.Drop)+len(p.edited.Add) == 0 {
+		return nil, nil
+	}
+	return &p.edited, nil
+}
+
+// editPlanner builds an Edited event.
+type editPlanner struct {
+	m     *state.Message
+	since int
+	// queued indexes the queued recipients by address, which aliases can repeat. used marks those already named.
+	queued map[string][]uint32
+	used   map[uint32]bool
+	edited event.Edited
+}
+
+// find returns the queued recipients with an address. Finding none is an error, except on a retry.
+func (p *editPlanner) find(a mail.Address) ([]uint32, error) {
+	found := p.queued[a.Key()]
+	if len(found) == 0 && p.since == 0 {
+		return nil, fmt.Errorf("%w: <%s> is not a queued recipient of this message", ErrRefused, a)
+	}
+	for _, n := range found {
+		if p.used[n] {
+			return nil, fmt.Errorf("%w: <%s> was specified twice", ErrRefused, a)
+		}
+		p.used[n] = true
+	}
+	return found, nil
+}
+
+// drop removes the queued recipients with an address.
+func (p *editPlanner) drop(a mail.Address) error {
+	found, err := p.find(a)
+	p.edited.Drop = append(p.edited.Drop, found...)
+	return err
+}
+
+// replace substitutes an address, keeping the DSN parameters and the original recipient (RFC 3461, section
+// 5.2.1).
+func (p *editPlanner) replace(r Replacement) error {
+	found, err := p.find(r.Old)
+	if err != nil {
+		return err
+	}
+	for _, n := range found {
+		of := p.m.Recipients[n].Recipient
+		if p.m.Recipients[n].Phase == state.InFlight {
+			return fmt.Errorf("%w: delivery to <%s> is in progress; hold the message, wait for the attempt to finish, then try again", ErrRefused, r.Old)
+		}
+		if of.Original == "" && of.Address.ASCII() {
+			of.Original = "rfc822;" + of.Address.String()
+		}
+		of.Address = r.New
+		p.edited.Add = append(p.edited.Add, event.Addition{Recipient: of, Instead: n + 1})
+	}
+	return nil
+}
+
+// add adds a recipient unless it is already queued. A completed recipient gets another copy, as requested.
+func (p *editPlanner) add(a mail.Address) {
+	for _, n := range p.queued[a.Key()] {
+		if !p.used[n] {
+			return
+		}
+	}
+	for i := p.since; p.since > 0 && i < len(p.m.Recipients); i++ {
+		if p.m.Recipients[i].Address.Key() == a.Key() {
+			return
+		}
+	}
+	for i := range p.edited.Add {
+		if p.edited.Add[i].Address.Key() == a.Key() {
+			return
+		}
+	}
+	// The sender did not name this recipient and gets no DSN about it.
+	p.edited.Add = append(p.edited.Add, event.Addition{Recipient: mail.Recipient{Address: a, Notify: mail.NotifyNever}})
+}

@@ -1,0 +1,373 @@
+package fallback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/sync/semaphore"
+
+	"quorumta/internal/encryption"
+	"quorumta/internal/errutil"
+	"quorumta/internal/timeutil"
+	"quorumta/queue"
+	"quorumta/queue/content"
+	"quorumta/queue/intake"
+)
+
+const (
+	// FormatVersion is the first format version that allows a fallback queue. An older binary would ignore its files.
+	FormatVersion = 13
+
+	maxMessages = 10_000
+	// baseBytes is how much the queue may hold even if that leaves the cluster too little disk space.
+	baseBytes = 1e9
+	// maxHandovers limits the concurrent handovers to one shard.
+	maxHandovers = 16
+	// pollInterval is how often the state of the cluster is checked.
+	pollInterval = 200 * time.Millisecond
+	// The pause between two tries of a message doubles from minRetryDelay to maxRetryDelay.
+	minRetryDelay = time.Second
+	maxRetryDelay = time.Minute
+)
+
+// Options configures a Queue. All fields are required, and the functions are called concurrently.
+type Options struct {
+	FS vfs.FS
+	// Data is the node's data directory, and SpoolDir buffers large messages while they are received.
+	Data, SpoolDir string
+	// MinFreeBytes is the free disk space that the cluster needs to accept mail. This queue may use nine tenths of it.
+	MinFreeBytes uint64
+	Cluster      *queue.Queue
+	Keys         encryption.Keys
+	// Level returns the cluster's format version.
+	Level func() int
+	// Enabled reports whether any listener uses the fallback queue. If not, its mail is only handed over.
+	Enabled func() bool
+	// Eligible returns an error if the node must not handle mail on its own.
+	Eligible func() error
+	// InContact reports whether the node reaches a quorum and has the cluster's configuration.
+	InContact func() bool
+	// NotePrefixes selects the shared entries that delivery must obey after a restart without a quorum.
+	NotePrefixes []string
+	// Deliver tries the recipients of a Run once. It reports whether it has expanded aliases instead.
+	Deliver func(context.Context, *Run) (expanded bool)
+	Log     *slog.Logger
+	Meter   metric.Meter
+}
+
+// Queue is a node's fallback queue. It is safe for concurrent use.
+type Queue struct {
+	o       Options
+	dir     string
+	spool   *content.SpoolPool
+	crypter *content.Crypter
+	// arrivals passes each message to Run. It has room for all of them.
+	arrivals chan *message
+	// shards has an entry for each shard that has had a message. Run owns the map.
+	shards map[uint16]*shard
+	// lastContact is when the node last reached a quorum. It is nil if that, and therefore the suspensions, are unknown.
+	lastContact atomic.Pointer[time.Time]
+	// saved is the content of the snapshot file, or nil. saveAfter delays the next write after a failure. Run owns both.
+	saved     *snapshot
+	saveAfter time.Time
+
+	mu       sync.Mutex // guards the fields below
+	messages map[*message]bool
+	// unreadable lists the files that could not be loaded. They stay until an operator removes them.
+	unreadable []string
+	// reserved and reservedBytes cover the messages, including those that are being written.
+	reserved      int
+	reservedBytes int64
+	// storableAt is when updateStorage last succeeded, and storageErr is its latest result.
+	storableAt time.Time
+	storageErr error
+}
+
+// shard is the state of the messages that are destined for one shard, so that they do not wait for another.
+type shard struct {
+	period    atomic.Pointer[period]
+	handovers *semaphore.Weighted
+}
+
+// message is a stored message. One goroutine owns it, but the acceptance is immutable.
+type message struct {
+	*File
+	shard         *shard
+	reservedBytes int64
+	// rejected holds the recipients that have failed permanently in this process. The cluster tries them again.
+	rejected map[uint32]bool
+	// tried is set once this process has finished a delivery run, and unwritable once a write has failed.
+	tried, unwritable bool
+}
+
+// conditions says what can be done with stored mail.
+type conditions struct{ mayHandOver, maySend bool }
+
+// period is a time in which the conditions do not change. ctx ends with it.
+type period struct {
+	conditions
+	ctx context.Context
+	end context.CancelFunc
+}
+
+// Open loads the fallback queue of a data directory, and restores the saved shared entries. It creates no files.
+func Open(o Options) (*Queue, error) {
+	paths, err := Paths(o.FS, o.Data)
+	if err != nil {
+		return nil, err
+	}
+	q := &Queue{
+		o: o, dir: o.FS.PathJoin(o.Data, Dir), spool: content.NewSpoolPool(o.SpoolDir), crypter: content.NewCrypter(), storableAt: time.Now(),
+		shards: map[uint16]*shard{}, arrivals: make(chan *message, maxMessages+len(paths)), messages: map[*message]bool{},
+	}
+	for _, path := range paths {
+		f, err := ReadFile(o.FS, path)
+		if err != nil {
+			o.Log.Error("a message in the fallback queue is unreadable; repair the file and restart the node, or move the file away", "error", err)
+			q.unreadable = append(q.unreadable, path)
+			continue
+		}
+		q.reserved++
+		q.reservedBytes += f.size
+		q.add(f, f.size)
+	}
+	q.removeUnfinished()
+	q.loadSnapshot()
+	return q, q.registerMetrics()
+}
+
+// Run delivers the stored mail and hands it over until ctx ends.
+func (q *Queue) Run(ctx context.Context) error {
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	tick := timeutil.NewAlignedTicker(pollInterval)
+	defer tick.Stop()
+	storageTick := timeutil.NewAlignedTicker(storageInterval)
+	defer storageTick.Stop()
+	for {
+		select {
+		case m := <-q.arrivals:
+			m.shard = q.updateShard(ctx, m.accepted.ID.Shard())
+			serving.Go(func() { q.serve(ctx, m) })
+		case <-tick.C:
+			q.updateSnapshot()
+			if q.Len() > 0 {
+				for id := range q.shards {
+					q.updateShard(ctx, id)
+				}
+				q.forgetRemoved()
+			}
+		case <-storageTick.C:
+			q.updateStorage()
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// Ready returns nil if a message could be stored now, and otherwise intake.ErrUnavailable or intake.ErrDiskFull.
+func (q *Queue) Ready() error { return q.checkRoom(0) }
+
+// checkRoom is Ready for a message of the given size.
+func (q *Queue) checkRoom(size int64) error {
+	err := q.reserve(size)
+	if err == nil {
+		q.unreserve(size)
+	}
+	return err
+}
+
+// Len returns the number of messages that have not been handed over, including the delivered and the unreadable ones.
+func (q *Queue) Len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.messages) + len(q.unreadable)
+}
+
+// AwaitEmpty waits until all messages have been handed over, and reports whether that happened before ctx ended.
+func (q *Queue) AwaitEmpty(ctx context.Context) bool {
+	for q.Len() > 0 {
+		if !timeutil.Sleep(ctx, pollInterval) {
+			return false
+		}
+	}
+	return true
+}
+
+// KeysInUse returns the encryption keys that the files need.
+func (q *Queue) KeysInUse() (ids []encryption.KeyID) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for m := range q.messages {
+		if id := m.accepted.Encryption.Key; id != 0 && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// checkUsable returns an error if the node may neither accept nor send mail on its own.
+func (q *Queue) checkUsable() error {
+	if !q.o.Enabled() {
+		return errors.New("no listener sets fallback_queue")
+	}
+	if err := q.o.Eligible(); err != nil {
+		return err
+	}
+	if last := q.lastContact.Load(); last != nil && q.o.Cluster.Time().Sub(*last) > maxStaleness {
+		return fmt.Errorf("this node has not reached a quorum since %s", last.UTC().Format(time.RFC3339))
+	}
+	_, err := q.o.Keys.Active()
+	return err
+}
+
+// reserve counts a new message against the limits. The errors are those of Ready.
+func (q *Queue) reserve(size int64) error {
+	if err := q.checkUsable(); err != nil {
+		return errutil.Mark(fmt.Errorf("the fallback queue is unavailable: %w", err), intake.ErrUnavailable)
+	}
+	usage, err := q.o.FS.GetDiskUsage(q.o.Data)
+	if err == nil && usage.AvailBytes < q.o.MinFreeBytes/10+uint64(size) {
+		return errutil.Mark(errors.New("the disk has no space for the fallback queue"), intake.ErrDiskFull)
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	total := q.reservedBytes + size
+	// The handover writes the mail to the Raft log and to the shard's state.
+	fitsHandover := err == nil && usage.AvailBytes >= q.o.MinFreeBytes+uint64(size+2*total)
+	if q.reserved >= maxMessages || (total >= baseBytes && !fitsHandover) {
+		return errutil.Mark(errors.New("the fallback queue is full"), intake.ErrDiskFull)
+	}
+	q.reserved++
+	q.reservedBytes += size
+	return nil
+}
+
+// unreserve undoes reserve.
+func (q *Queue) unreserve(size int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.reserved--
+	q.reservedBytes -= size
+}
+
+// add passes a stored message to Run. Its reservation changes from the given size to that of the file.
+func (q *Queue) add(f *File, reservedBytes int64) {
+	m := &message{File: f, reservedBytes: f.size, rejected: map[uint32]bool{}}
+	q.mu.Lock()
+	q.messages[m] = true
+	q.reservedBytes += f.size - reservedBytes
+	q.mu.Unlock()
+	q.arrivals <- m
+}
+
+// remove forgets a message that has been handed over.
+func (q *Queue) remove(m *message) {
+	q.unreserve(m.reservedBytes)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	delete(q.messages, m)
+}
+
+// updateShard returns the state of a shard, after starting a new period if its conditions have changed.
+func (q *Queue) updateShard(ctx context.Context, id uint16) *shard {
+	s := q.shards[id]
+	if s == nil {
+		s = &shard{handovers: semaphore.NewWeighted(maxHandovers)}
+		q.shards[id] = s
+	}
+	now := conditions{mayHandOver: q.o.Cluster.CanCommit(id), maySend: q.lastContact.Load() != nil && q.checkUsable() == nil}
+	if current := s.period.Load(); current != nil && current.conditions == now {
+		return s
+	}
+	next := &period{conditions: now}
+	next.ctx, next.end = context.WithCancel(ctx)
+	if previous := s.period.Swap(next); previous != nil {
+		previous.end()
+	}
+	return s
+}
+
+// serve owns a message until it has been handed over or ctx ends.
+func (q *Queue) serve(ctx context.Context, m *message) {
+	for ctx.Err() == nil {
+		p := m.shard.period.Load()
+		for delay := minRetryDelay; p.ctx.Err() == nil; delay = min(2*delay, maxRetryDelay) {
+			if p.mayHandOver && q.tryHandOver(ctx, p, m) {
+				q.remove(m)
+				return
+			}
+			if p.maySend {
+				q.deliver(p.ctx, m)
+			}
+			timeutil.Sleep(p.ctx, delay)
+		}
+	}
+}
+
+// createFile creates a file in the queue's directory, which it creates durably if necessary.
+func (q *Queue) createFile(path string) (vfs.File, error) {
+	if err := errors.Join(q.o.FS.MkdirAll(q.dir, 0o700), syncDir(q.o.FS, q.o.Data)); err != nil {
+		return nil, err
+	}
+	return q.o.FS.Create(path, vfs.WriteCategoryUnspecified)
+}
+
+// removeUnfinished deletes the files that an earlier process was still writing. A failure only wastes space.
+func (q *Queue) removeUnfinished() {
+	names, _ := q.o.FS.List(q.dir)
+	for _, name := range names {
+		if strings.HasSuffix(name, unfinishedSuffix) {
+			_ = q.o.FS.Remove(q.o.FS.PathJoin(q.dir, name))
+		}
+	}
+}
+
+// forgetRemoved stops counting the unreadable files that no longer exist. Only Run changes that list.
+func (q *Queue) forgetRemoved() {
+	left := slices.DeleteFunc(slices.Clone(q.unreadable), func(path string) bool {
+		_, err := q.o.FS.Stat(path)
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.unreadable = left
+}
+
+// oldestAge returns the age of the oldest message, or 0.
+func (q *Queue) oldestAge() (age time.Duration) {
+	now := q.o.Cluster.Time()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for m := range q.messages {
+		age = max(age, now.Sub(m.acceptedAt))
+	}
+	return age
+}
+
+// registerMetrics exports the number and the age of the messages.
+func (q *Queue) registerMetrics() error {
+	_, countErr := q.o.Meter.Int64ObservableGauge("quorumta_queue_fallback_messages",
+		metric.WithDescription("Messages in this node's fallback queue, delivered or not, that the cluster does not have yet"),
+		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+			o.Observe(int64(q.Len()))
+			return nil
+		}))
+	_, ageErr := q.o.Meter.Int64ObservableGauge("quorumta_queue_fallback_age", metric.WithUnit("s"),
+		metric.WithDescription("Age of the oldest message in this node's fallback queue"),
+		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+			o.Observe(int64(q.oldestAge().Seconds()))
+			return nil
+		}))
+	return errors.Join(countErr, ageErr)
+}

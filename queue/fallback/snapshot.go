@@ -1,0 +1,108 @@
+package fallback
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"slices"
+	"time"
+
+	"quorumta/queue/state"
+)
+
+const (
+	snapshotName = "cluster.json"
+	// maxStaleness is how long a node acts on what it knows without reaching a quorum.
+	maxStaleness = 72 * time.Hour
+	// contactPrecision is how far the saved time of the last contact may lag.
+	contactPrecision = 10 * time.Minute
+)
+
+// snapshot is what a node must know about the cluster after a restart without a quorum. Its replicas do not suffice,
+// because they lose their latest changes in a crash, and apply the log again only under a leader.
+type snapshot struct {
+	Contact time.Time     `json:"contact"`
+	Notes   []state.Entry `json:"notes"`
+}
+
+// snapshotPath returns the path of the snapshot file.
+func (q *Queue) snapshotPath() string { return q.o.FS.PathJoin(q.dir, snapshotName) }
+
+// loadSnapshot restores what an earlier process has saved.
+func (q *Queue) loadSnapshot() {
+	var s snapshot
+	in, err := q.o.FS.Open(q.snapshotPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err == nil {
+		err = errors.Join(json.NewDecoder(in).Decode(&s), in.Close())
+	}
+	if err != nil {
+		q.o.Log.Warn("cannot read the saved suspensions; the fallback queue sends nothing until this node has reached a quorum", "error", err)
+		return
+	}
+	q.saved = &s
+	q.lastContact.Store(&s.Contact)
+	q.o.Cluster.RestoreNotes(s.Notes)
+}
+
+// updateSnapshot records any contact with a quorum, and keeps the snapshot file current or absent.
+func (q *Queue) updateSnapshot() {
+	if !q.o.Enabled() {
+		q.removeSnapshot()
+		return
+	}
+	if q.o.InContact() && q.o.Cluster.NotesKnown() {
+		q.lastContact.Store(new(q.o.Cluster.Time()))
+	}
+	contact := q.lastContact.Load()
+	if contact == nil {
+		return
+	}
+	s := &snapshot{Contact: *contact}
+	for _, prefix := range q.o.NotePrefixes {
+		s.Notes = append(s.Notes, q.o.Cluster.Notes(prefix)...)
+	}
+	sameNotes := q.saved != nil && slices.Equal(s.Notes, q.saved.Notes)
+	if sameNotes && s.Contact.Sub(q.saved.Contact).Abs() < contactPrecision {
+		return
+	}
+	if !q.trySaveSnapshot(s) && !sameNotes {
+		q.removeSnapshot()
+	}
+}
+
+// trySaveSnapshot saves s, unless that has failed recently, and reports whether it did.
+func (q *Queue) trySaveSnapshot(s *snapshot) bool {
+	if time.Now().Before(q.saveAfter) {
+		return false
+	}
+	if err := q.writeSnapshot(s); err != nil {
+		q.o.Log.Warn("cannot save the suspensions; after a restart without a quorum, the fallback queue may not send mail", "error", err)
+		q.saveAfter = time.Now().Add(maxRetryDelay)
+		return false
+	}
+	q.saved = s
+	return true
+}
+
+// writeSnapshot durably replaces the snapshot file.
+func (q *Queue) writeSnapshot(s *snapshot) error {
+	path := q.snapshotPath()
+	out, err := q.createFile(path + unfinishedSuffix)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(json.NewEncoder(out).Encode(s), out.Sync(), out.Close()); err != nil {
+		return err
+	}
+	return errors.Join(q.o.FS.Rename(path+unfinishedSuffix, path), syncDir(q.o.FS, q.dir))
+}
+
+// removeSnapshot deletes the snapshot file. After a failure, the next call tries again.
+func (q *Queue) removeSnapshot() {
+	if q.saved != nil && removeDurably(q.o.FS, q.snapshotPath()) == nil {
+		q.saved = nil
+	}
+}

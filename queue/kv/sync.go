@@ -1,0 +1,361 @@
+package kv
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+const (
+	callNotes rpc.Method[listRequest, listResponse] = "queue.notes"
+	// pollInterval is how often this node checks other shards and retries its own writes. cleanupInterval is how
+	// often a leader looks for expired or misplaced entries.
+	pollInterval        = 500 * time.Millisecond
+	initialPollInterval = 100 * time.Millisecond // until all shards are loaded
+	cleanupInterval     = 10 * time.Second
+	// attemptTimeout limits one poll, and each retry of local writes.
+	attemptTimeout = 3 * time.Second
+	// maxCleanupBatch is how many entries of a shard are deleted or moved at a time.
+	maxCleanupBatch = 200
+	// pageBytes is the cost of the entries in one response, which must stay below the size limit of an RPC.
+	pageBytes = 4 << 20
+)
+
+// listRequest asks for a shard's entries. Sum is the checksum of the caller's copy.
+type listRequest struct {
+	Shard uint16 `json:"shard"`
+	Sum   uint64 `json:"sum"`
+	// Paged allows a partial response, and After is the last key of the previous one. Older versions have
+	// neither, and their shards fit in one response.
+	Paged bool   `json:"paged,omitempty"`
+	After []byte `json:"after,omitempty"`
+}
+
+// listResponse has the shard's entries, unless the checksums match. More is set if it is a page and not the last.
+type listResponse struct {
+	Same  bool        `json:"same,omitempty"`
+	Notes []wireEntry `json:"notes,omitempty"`
+	More  bool        `json:"more,omitempty"`
+}
+
+// wireEntry is an entry in a response. It uses bytes because JSON strings must be UTF-8. Times are milliseconds
+// since 1970, or 0.
+type wireEntry struct {
+	Key   []byte `json:"key"`
+	Value []byte `json:"value"`
+	By    []byte `json:"by,omitempty"`
+	Why   []byte `json:"why,omitempty"`
+	At    int64  `json:"at"`
+	Until int64  `json:"until,omitempty"`
+}
+
+// Handlers returns the RPC handlers, by method name.
+func (b *Store) Handlers() map[string]rpc.Handler {
+	handlers := rpc.Handlers{}
+	callNotes.Handle(handlers, b.serveList)
+	return handlers
+}
+
+// serveList returns a shard's entries to another node, unless its copy is current.
+func (b *Store) serveList(_ context.Context, q listRequest) (listResponse, error) {
+	if b.o.Leaders.Led(q.Shard) && q.Sum != 0 && q.Sum == b.Checksum(q.Shard) {
+		return listResponse{Same: true}, nil
+	}
+	local, err := b.readReplica(q.Shard)
+	if err != nil {
+		return listResponse{}, err
+	}
+	if checksum(local) == q.Sum {
+		return listResponse{Same: true}, nil
+	}
+	var a listResponse
+	var size uint64
+	for _, key := range slices.Sorted(maps.Keys(local)) {
+		if key <= string(q.After) {
+			continue
+		}
+		a.More = q.Paged && size >= pageBytes
+		if a.More {
+			break
+		}
+		n := local[key]
+		size += n.Cost()
+		c := wireEntry{Key: []byte(n.Key), Value: []byte(n.Value), By: []byte(n.By), Why: []byte(n.Why), At: n.At.UnixMilli()}
+		if !n.Until.IsZero() {
+			c.Until = n.Until.UnixMilli()
+		}
+		a.Notes = append(a.Notes, c)
+	}
+	return a, nil
+}
+
+// readReplica returns all entries in the local replica of a shard.
+func (b *Store) readReplica(shard uint16) (map[string]state.Entry, error) {
+	local := map[string]state.Entry{}
+	err := b.o.Replicas.View(shard, func(r state.Reader) {
+		state.EachEntry(r, "", func(n state.Entry) bool {
+			local[n.Key] = n
+			return true
+		})
+	})
+	return local, err
+}
+
+// Run keeps the board up to date until ctx ends.
+func (b *Store) Run(ctx context.Context) {
+	var lastCleanup time.Time
+	for ctx.Err() == nil {
+		b.refresh(ctx)
+		b.retryLocalWrites(ctx)
+		if now := time.Now(); now.Sub(lastCleanup) >= cleanupInterval {
+			lastCleanup = now
+			b.cleanUp(ctx)
+		}
+		if !b.Loaded() {
+			timeutil.Sleep(ctx, initialPollInterval)
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-b.reload:
+		case <-time.After(timeutil.UntilAlignedTick(pollInterval)):
+		}
+	}
+}
+
+// refresh loads unread local replicas, fetches the remaining shards if they have changed, and drops shards that
+// no longer exist.
+func (b *Store) refresh(ctx context.Context) {
+	shards := b.o.Leaders.Shards()
+	known := map[uint16]bool{}
+	var queries sync.WaitGroup
+	for _, shard := range shards {
+		known[shard] = true
+		if !b.o.Replicas.Here(shard) {
+			if !b.matchesLeader(shard) {
+				queries.Go(func() { b.fetch(ctx, shard) })
+			}
+			continue
+		}
+		isLeader := b.o.Leaders.Led(shard)
+		b.mu.Lock()
+		read := b.cacheLocked(shard).loaded
+		current := b.cacheLocked(shard).current
+		b.mu.Unlock()
+		// Once loaded, Apply keeps the cache current. A second load could miss an event that has been folded
+		// but not yet written.
+		if !read {
+			end := b.beginLoad(shard)
+			all, err := b.readReplica(shard)
+			read = err == nil
+			if read {
+				b.replaceEntries(shard, all)
+			}
+			end()
+		}
+		if isLeader {
+			b.markCurrent(shard, read && b.o.Leaders.Led(shard))
+		} else if !current { // this replica may be behind
+			queries.Go(func() { b.fetch(ctx, shard) })
+		}
+	}
+	queries.Wait()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.dropRestoredLocked(shards)
+	if len(shards) > 0 {
+		maps.DeleteFunc(b.shards, func(shard uint16, _ *shardCache) bool { return !known[shard] })
+	}
+}
+
+// fetch loads a shard's entries from its leader. Without a local replica, it falls back to any other.
+func (b *Store) fetch(ctx context.Context, shard uint16) {
+	defer b.beginLoad(shard)()
+	b.mu.Lock()
+	known := b.cacheLocked(shard).sum
+	b.mu.Unlock()
+	leader := b.o.Leaders.Leader(shard)
+	start := b.o.Clock.Now()
+	first, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	for _, node := range b.o.Members.Holders(shard) {
+		if node != leader && b.o.Replicas.Here(shard) {
+			continue // it may be further behind than this node
+		}
+		a, err := callNotes.Call(first, b.o.Members.Call, node, listRequest{Shard: shard, Sum: known, Paged: true})
+		for err == nil && a.More {
+			err = b.fetchNextPage(ctx, node, shard, &a)
+		}
+		if err != nil {
+			continue
+		}
+		if !a.Same {
+			b.replaceEntries(shard, decodeEntries(a.Notes))
+		}
+		if node == leader {
+			b.dropConfirmedWrites(shard, start)
+			b.markCurrent(shard, true)
+		}
+		return
+	}
+}
+
+// fetchNextPage appends the next page of a shard's entries to a. If they change between pages, the checksums
+// differ and the shard is fetched again.
+func (b *Store) fetchNextPage(ctx context.Context, node string, shard uint16, a *listResponse) error {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	q := listRequest{Shard: shard, Paged: true, After: a.Notes[len(a.Notes)-1].Key}
+	next, err := callNotes.Call(ctx, b.o.Members.Call, node, q)
+	a.Notes = append(a.Notes, next.Notes...)
+	a.More = next.More
+	return err
+}
+
+// markCurrent records, if current is true, that the cache has matched the leader's state.
+func (b *Store) markCurrent(shard uint16, current bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.cacheLocked(shard)
+	s.current = s.current || current
+}
+
+// dropConfirmedWrites drops local writes that were committed before the shard's leader was polled.
+func (b *Store) dropConfirmedWrites(shard uint16, polledAt time.Time) {
+	shards := b.o.Leaders.Shards()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for key, o := range b.own {
+		if at, _ := ownerShard(shards, key); at == shard && !o.committedAt.IsZero() && o.committedAt.Before(polledAt) {
+			b.dropLocalLocked(key)
+			b.signalChangeLocked()
+		}
+	}
+}
+
+// decodeEntries converts the entries of a response to a map by key.
+func decodeEntries(list []wireEntry) map[string]state.Entry {
+	all := map[string]state.Entry{}
+	for _, c := range list {
+		n := state.Entry{Key: string(c.Key), Value: string(c.Value), By: string(c.By), Why: string(c.Why), At: time.UnixMilli(c.At).UTC()}
+		if c.Until != 0 {
+			n.Until = time.UnixMilli(c.Until).UTC()
+		}
+		all[n.Key] = n
+	}
+	return all
+}
+
+// retryLocalWrites proposes uncommitted local writes again, and drops those that have expired or been
+// superseded.
+func (b *Store) retryLocalWrites(ctx context.Context) {
+	now := b.o.Clock.Now()
+	var waiting []*localWrite
+	b.mu.Lock()
+	for key, o := range b.own {
+		o.followClock(now)
+		newer, known := b.newestCommittedLocked(key)
+		if o.proposing {
+			continue
+		}
+		switch {
+		case o.Expired(now), known && newer.At.After(o.At), !o.committedAt.IsZero() && now.Sub(o.committedAt) > cleanupInterval:
+			b.dropLocalLocked(key)
+			b.signalChangeLocked()
+		case o.committedAt.IsZero():
+			o.proposing = true
+			waiting = append(waiting, o)
+		}
+	}
+	b.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	for _, o := range waiting {
+		_ = b.commitWrite(ctx, o) // retried in the next round
+	}
+}
+
+// followClock moves the times of a note back if it was written by a clock that has since been
+// corrected, so that it keeps its TTL.
+func (w *localWrite) followClock(now time.Time) {
+	ahead := w.At.Sub(now)
+	if w.proposing || ahead <= time.Minute {
+		return
+	}
+	for _, t := range []*time.Time{&w.At, &w.Until, &w.committedAt} {
+		if !t.IsZero() {
+			*t = t.Add(-ahead)
+		}
+	}
+}
+
+// cleanUp deletes expired entries from the shards that this node leads, and moves entries whose owner shard has
+// changed.
+func (b *Store) cleanUp(ctx context.Context) {
+	now := b.o.Clock.Now()
+	shards := b.o.Leaders.Shards()
+	ctx, cancel := context.WithTimeout(ctx, cleanupInterval)
+	defer cancel()
+	for _, shard := range shards {
+		if !b.o.Leaders.Led(shard) {
+			continue
+		}
+		var expired, misplaced []state.Entry
+		b.mu.Lock()
+		s := b.cacheLocked(shard)
+		for _, stored := range s.entries {
+			n := s.timeline.Note(stored)
+			at, _ := ownerShard(shards, n.Key)
+			if len(expired)+len(misplaced) >= maxCleanupBatch {
+				continue
+			}
+			switch {
+			case n.Expired(now):
+				if stored.Expired(s.timeline.Stamp(now)) { // the state checks this, by its timestamps
+					expired = append(expired, stored)
+				}
+			case at != shard && !strings.HasPrefix(n.Key, state.TimelinePrefix):
+				misplaced = append(misplaced, n)
+			}
+		}
+		b.mu.Unlock()
+		if b.o.Clock.Trusted() {
+			for _, n := range expired {
+				b.proposeDelete(ctx, shard, &event.EntryDeleted{Key: n.Key, Until: n.Until})
+			}
+		}
+		for _, n := range misplaced {
+			b.moveToOwner(ctx, shard, n)
+		}
+	}
+}
+
+// moveToOwner moves an entry to its owner shard, unless a newer one exists.
+func (b *Store) moveToOwner(ctx context.Context, shard uint16, n state.Entry) {
+	b.mu.Lock()
+	newest, _ := b.newestCommittedLocked(n.Key)
+	b.mu.Unlock()
+	moved := newest != n
+	if !moved {
+		moved = b.propose(ctx, &localWrite{Entry: n, moves: true}) == nil
+	}
+	if moved {
+		b.proposeDelete(ctx, shard, &event.EntryDeleted{Key: n.Key})
+	}
+}
+
+// proposeDelete tries once to delete an entry. On failure, tidy finds it again.
+func (b *Store) proposeDelete(ctx context.Context, shard uint16, e *event.EntryDeleted) {
+	g := event.Group{ID: b.o.Draw(shard), Events: []event.Event{e}}
+	if b.o.Known(g) == nil {
+		b.o.Shards.Propose(ctx, shard, g)
+	}
+}

@@ -1,0 +1,142 @@
+package leader
+
+import (
+	"slices"
+	"sync"
+
+	"quorumta/mail"
+)
+
+// MERGED(attempt) tracks whether this process may have sent the final dot in each delivery attempt that it has
+// claimed. The log records only claims and outcomes, so a new leader asks the process before it reassigns the
+// recipients (PROTOCOL 33). Once the process has responded that no dot was sent, it never sends one. A Table
+// is safe for concurrent use.
+
+// AttemptStatus is the status that a process reports for one of its attempts. The numbers are sent between nodes
+// and must not change.
+type AttemptStatus uint8
+
+// The statuses of an attempt.
+const (
+	// AttemptUnsent means that no final dot was sent, and none will be.
+	AttemptUnsent AttemptStatus = 1
+	// AttemptAwaitingOutcome means that the dot may have been sent, and the outcome will be reported.
+	AttemptAwaitingOutcome AttemptStatus = 2
+	// AttemptLost means that the dot may have been sent, and the outcome will not be reported.
+	AttemptLost AttemptStatus = 3
+)
+
+// AttemptKey identifies an attempt.
+type AttemptKey struct {
+	ID     mail.MessageID
+	Number uint32
+}
+
+// AttemptTable holds the claimed, unresolved attempts of one process. It is safe for concurrent use.
+type AttemptTable struct {
+	mu   sync.Mutex
+	open map[AttemptKey]*attemptState
+}
+
+// attemptState is the state of one attempt.
+type attemptState struct {
+	left    []uint32 // recipients without a recorded outcome
+	dots    int      // final dots that may have been sent, one per host tried
+	revoked bool     // a new leader was told that no dot was sent
+	lost    bool     // the outcome was not recorded and will not be retried
+}
+
+// NewAttemptTable returns an empty table.
+func NewAttemptTable() *AttemptTable { return &AttemptTable{open: map[AttemptKey]*attemptState{}} }
+
+// Begin adds an attempt whose claim is committed.
+func (t *AttemptTable) Begin(k AttemptKey, recipients []uint32) {
+	left := slices.Clone(recipients)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.open[k] = &attemptState{left: left}
+}
+
+// Send records that the final dot is about to be sent. It returns false if the dot must not be sent, because
+// the attempt is unknown or has been revoked.
+func (t *AttemptTable) Send(k AttemptKey) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.open[k]
+	if e == nil || e.revoked {
+		return false
+	}
+	e.dots++
+	return true
+}
+
+// UndoSend undoes one Send whose dot was not sent after all. Dots sent to earlier hosts still count.
+func (t *AttemptTable) UndoSend(k AttemptKey) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.open[k]; e != nil && e.dots > 0 {
+		e.dots--
+	}
+}
+
+// End records that the outcome of these recipients is committed, and removes the attempt when none are left.
+func (t *AttemptTable) End(k AttemptKey, recipients []uint32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.open[k]
+	if e == nil {
+		return
+	}
+	e.left = slices.DeleteFunc(e.left, func(n uint32) bool { return slices.Contains(recipients, n) })
+	if len(e.left) == 0 {
+		delete(t.open, k)
+	}
+}
+
+// MarkLost records that the attempt's outcome will never be committed.
+func (t *AttemptTable) MarkLost(k AttemptKey) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.open[k]
+	if e == nil {
+		return
+	}
+	if e.dots > 0 {
+		e.lost = true
+	} else {
+		delete(t.open, k)
+	}
+}
+
+// Has reports whether the attempt is in progress.
+func (t *AttemptTable) Has(k AttemptKey) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.open[k]
+	return e != nil && !e.lost
+}
+
+// Query returns an attempt's status for a new leader. If that is AttemptUnsent, it revokes the attempt so that Send
+// fails.
+func (t *AttemptTable) Query(k AttemptKey) AttemptStatus {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.open[k]
+	switch {
+	case e == nil:
+		return AttemptUnsent
+	case e.lost:
+		return AttemptLost
+	case e.dots > 0:
+		return AttemptAwaitingOutcome
+	}
+	e.revoked = true
+	return AttemptUnsent
+}
+
+// Len returns the number of attempts in the table.
+func (t *AttemptTable) Len() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.open)
+}

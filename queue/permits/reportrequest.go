@@ -1,0 +1,53 @@
+package permits
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"quorumta/internal/rpc"
+)
+
+// callChanged tells a node that its grants are about to change, so that it reports at once. A connection then
+// passes between nodes in a few round trips. The call is only a hint: older versions do not have it, and find out
+// with their next report.
+const callChanged rpc.Method[struct{}, struct{}] = "queue.permits.changed"
+
+// maxRecalls limits the nodes that are waiting for callChanged. Others find out with their next report.
+const maxRecalls = 64
+
+// recall asks a node to report at once. It does not block.
+func (nd *Node) recall(node string) {
+	if node == nd.o.Node {
+		nd.refreshNow()
+		return
+	}
+	select {
+	case nd.recalls <- node:
+	default:
+	}
+}
+
+// sendRecalls makes the calls that recall has queued, until ctx is canceled.
+func (nd *Node) sendRecalls(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case node := <-nd.recalls:
+			calls.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				_, _ = callChanged.Call(ctx, nd.o.Members.Call, node, struct{}{})
+			})
+		}
+	}
+}
+
+// serveChanged handles callChanged.
+func (nd *Node) serveChanged(context.Context, struct{}) (struct{}, error) {
+	nd.refreshNow()
+	return struct{}{}, nil
+}

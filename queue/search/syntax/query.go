@@ -1,0 +1,170 @@
+package syntax
+
+import (
+	"slices"
+	"time"
+
+	"quorumta/mail"
+)
+
+// Kind is the message attribute that a term tests.
+type Kind string
+
+// The kinds of terms. Those that have a search key are named after it.
+const (
+	Address  Kind = "address"    // sender or recipient, also before an alias; or a Message-ID
+	Place    Kind = "place"      // domain of an address, host or client
+	HeaderID Kind = "message-id" // without its brackets
+	ID       Kind = "id"
+	Text     Kind = "text"     // words of the subject or of a reply
+	Accepted Kind = "accepted" // accepted at or after From, and before Until
+
+	To      Kind = "to"
+	From    Kind = "from"
+	Subject Kind = "subject"
+	Host    Kind = "host"
+	Reply   Kind = "reply"
+	Client  Kind = "client"
+	Login   Kind = "login"
+	App     Kind = "app"
+	Tag     Kind = "tag" // an application's tag, as name or name=value
+	Is      Kind = "is"
+	// Application is the identity that every message has. App is the name under which the HTTP API shows it.
+	Application Kind = "application"
+)
+
+// Term is one condition on a message.
+type Term struct {
+	Kind Kind `json:"kind"`
+	// Not negates the term.
+	Not bool `json:"not,omitempty"`
+	// Text is the normalized value: an address or domain as returned by mail.Fold, words as returned by Plain,
+	// or one of States.
+	Text string `json:"text,omitempty"`
+	// Word is set in a Text term that was typed without quotation marks. It is the word in lowercase, and also
+	// matches a local-part or a login.
+	Word string `json:"word,omitempty"`
+	// Whole is set in an exclusion whose spelling says that the name is complete, as in -to:@shop.example and
+	// -to:<ann>. It does not affect matching.
+	Whole bool `json:"-"`
+	// From and Until bound the acceptance time. A zero time means no bound.
+	From  time.Time `json:"from,omitzero"`
+	Until time.Time `json:"until,omitzero"`
+}
+
+// Query matches the messages that satisfy all of its terms. The zero Query matches everything.
+type Query struct {
+	Terms []Term `json:"terms"`
+	// Touched excludes messages whose last record is older. It has no search syntax.
+	Touched time.Time `json:"touched,omitzero"`
+	// Scope restricts the query to the mail of some applications. It has no search syntax, so no term can
+	// widen it.
+	Scope *Scope `json:"scope,omitempty"`
+	// Partial asks for the messages that match only if terms are taken as parts of names; see Term.IsPartOf. It
+	// has no search syntax, so no command can select mail with it.
+	Partial bool `json:"partial,omitempty"`
+	// WithoutCopies hides blind copies even without a Scope.
+	WithoutCopies bool `json:"without_copies,omitempty"`
+	// Hops evaluates the NextHop terms. The node that tests messages sets it.
+	Hops HopFilter `json:"-"`
+}
+
+// HidesCopies reports whether the query is that of a team or an application, which cannot see the blind copies that
+// the relay adds to its mail.
+func (q Query) HidesCopies() bool { return q.Scope != nil || q.WithoutCopies }
+
+// Scope is a set of applications. A nil Scope has all of them, and one without Apps has none.
+type Scope struct {
+	Apps []string `json:"apps"`
+}
+
+// Has reports whether the scope has the application with the given identity.
+func (s *Scope) Has(app string) bool { return s == nil || slices.Contains(s.Apps, app) }
+
+// Between returns the range [from, until) of acceptance times that can match. A zero time means no bound.
+func (q Query) Between() (from, until time.Time) {
+	for _, t := range q.Terms {
+		if t.Kind != Accepted || t.Not {
+			continue
+		}
+		if t.From.After(from) {
+			from = t.From
+		}
+		if !t.Until.IsZero() && (until.IsZero() || t.Until.Before(until)) {
+			until = t.Until
+		}
+	}
+	return from, until
+}
+
+// ByID returns the queue ID that the query asks for, or "".
+func (q Query) ByID() mail.MessageID {
+	for _, t := range q.Terms {
+		if t.Kind == ID && !t.Not {
+			return mail.MessageID(t.Text)
+		}
+	}
+	return ""
+}
+
+// OnlyQueued reports whether only queued messages can match.
+func (q Query) OnlyQueued() bool {
+	return q.HasNextHop() || slices.ContainsFunc(q.Terms, func(t Term) bool {
+		return t.Kind == Is && !slices.ContainsFunc(States(), func(name string) bool { return !MatchesState(name, Open) && MatchesState(name, t.Text) != t.Not })
+	})
+}
+
+// The states of a recipient, as used by "is:" and in results.
+const (
+	Due       = "due"       // queued, and ready for its next attempt
+	Deferred  = "deferred"  // queued, with the next attempt scheduled
+	Sending   = "sending"   // queued, with an attempt in progress
+	InDoubt   = "in doubt"  // due or deferred, but an attempt may have succeeded
+	HeldBack  = "held"      // queued, awaiting release
+	Delivered = "delivered" // accepted by the next hop
+	Failed    = "failed"    // rejected permanently
+	Expired   = "expired"   // not delivered in time
+	Bounced   = "bounced"   // bounced by an operator or by a later DSN
+	Removed   = "removed"   // removed or canceled
+)
+
+// States returns all recipient states.
+func States() []string {
+	return []string{Due, Deferred, Sending, InDoubt, HeldBack, Delivered, Failed, Expired, Bounced, Removed}
+}
+
+// Open and Ended match all queued and all completed states, as in "is:open".
+const (
+	Open  = "open"
+	Ended = "ended"
+)
+
+// Refused and Discarded select mail that was rejected or dropped during the SMTP session. No stored message has these states.
+const (
+	Refused   = "refused"
+	Discarded = "discarded"
+)
+
+// OnlyRefused reports whether the query asks for rejected or discarded mail, so that no stored message can match.
+func (q Query) OnlyRefused() bool {
+	return slices.Contains(q.Terms, Term{Kind: Is, Text: Refused}) || q.OnlyDiscarded()
+}
+
+// OnlyDiscarded reports whether the query asks for discarded mail.
+func (q Query) OnlyDiscarded() bool {
+	return slices.Contains(q.Terms, Term{Kind: Is, Text: Discarded})
+}
+
+// MatchesState reports whether state matches text, which is a state, Open or Ended. Failed and Bounced each match all
+// states in which mail is returned to its sender, because users and statistics do not tell them apart.
+func MatchesState(state, text string) bool {
+	switch open := slices.Contains([]string{Due, Deferred, Sending, InDoubt, HeldBack}, state); text {
+	case Open:
+		return open
+	case Ended:
+		return !open
+	case Failed, Bounced:
+		return state == Failed || state == Expired || state == Bounced
+	}
+	return state == text
+}

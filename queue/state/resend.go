@@ -1,0 +1,43 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"quorumta/queue/event"
+)
+
+// applyRequeued applies a group that starts with Requeued: it queues the copy that the other events describe, and
+// records that in the original, which ends its retention for the resent recipients.
+func (ap *entryApplier) applyRequeued(g event.Group, e *event.Resent, at time.Time) Result {
+	g.Events = g.Events[1:]
+	if len(g.Events) == 0 || e.Of == "" || e.Of == g.ID || e.As != g.ID {
+		return Malformed
+	}
+	a, ok := g.Events[0].(*event.Accepted)
+	if !ok || a.ID != g.ID {
+		return Malformed
+	}
+	if existing, known := ap.lookupID(a.ID); known {
+		return existing.resultForAccepted(a)
+	}
+	sorted := slices.Sorted(slices.Values(e.Recipients))
+	isResent := func(n uint32) bool {
+		_, found := slices.BinarySearch(sorted, n)
+		return found
+	}
+	original, found := ap.loadHistory(e.Of, at)
+	for _, r := range original.records {
+		if earlier, ok := r.Event.(*event.Resent); ok && e.Once && slices.ContainsFunc(earlier.Recipients, isResent) {
+			return Stale
+		}
+	}
+	if result := ap.applyMessageGroup(g, at); result != Applied {
+		return result
+	}
+	if found {
+		ap.appendHistory(original, []event.Event{e})
+		ap.releaseRecipients(e.Of, isResent)
+	}
+	return Applied
+}

@@ -1,0 +1,112 @@
+package authresults
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"quorumta/mail/header"
+	"quorumta/security/dmarc"
+)
+
+// maxFromDomains limits the number of From domains that are checked.
+const maxFromDomains = 5
+
+// fromDomains returns the distinct domains in the From fields, in ASCII. wrong describes a malformed From
+// header. The domains are returned even then, so that a forger cannot evade DMARC by adding a second field or
+// address. hidden is set if some domains may have been missed.
+func fromDomains(h header.Header) (domains []string, problem string, hidden bool) {
+	fields := h.All("From")
+	switch {
+	case len(fields) == 0:
+		return nil, "no From header", false
+	case len(fields) > 1:
+		problem = "multiple From headers"
+	}
+	for _, f := range fields {
+		found := false
+		for domain := range header.AuthorDomains(f.Value()) {
+			found = true
+			if domain == "" {
+				problem, hidden = "invalid domain in the From header", true
+				continue
+			}
+			if slices.Contains(domains, domain) {
+				continue
+			}
+			if len(domains) == maxFromDomains {
+				return domains, fmt.Sprintf("From has more than %d domains", maxFromDomains), true
+			}
+			domains = append(domains, domain)
+		}
+		if !found {
+			problem = "the From header has no address"
+		}
+	}
+	// A display name with "@" and a comma looks like an address: Ann @ Home, Inc. <ann@home.example>
+	hasDot := func(domain string) bool { return strings.Contains(domain, ".") }
+	if slices.ContainsFunc(domains, hasDot) {
+		domains = slices.DeleteFunc(domains, func(domain string) bool { return !hasDot(domain) })
+	}
+	return domains, problem, hidden
+}
+
+// checkDMARC evaluates DMARC for each From domain. It returns the worst result and, among equal results, the
+// strictest policy (RFC 9989, section 11.5).
+func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
+	domains, problem, hidden := fromDomains(m.header)
+	otherwise := PermError
+	if hidden {
+		otherwise = Fail
+	}
+	if len(domains) == 0 {
+		return DMARC{Result: otherwise, Reason: problem}
+	}
+	all, by := make([]dmarc.Finding, len(domains)), r.identities()
+	var wg sync.WaitGroup
+	for i, domain := range domains {
+		wg.Go(func() {
+			bounded, cancel := context.WithTimeout(ctx, m.timeout)
+			defer cancel()
+			all[i] = dmarc.Check(bounded, m.resolver, domain, by)
+		})
+	}
+	wg.Wait()
+	var worst dmarc.Finding
+	of := ""
+	for i, domain := range domains {
+		found := all[i]
+		if of == "" || found.Result > worst.Result || found.Result == worst.Result && strictness(found.Policy) > strictness(worst.Policy) {
+			worst, of = found, domain
+		}
+	}
+	d := DMARC{Result: verdicts[worst.Result], Policy: string(worst.Policy), Domain: of, Reason: worst.Reason}
+	if problem != "" && worst.Result != dmarc.Fail {
+		d.Result, d.Reason = otherwise, problem
+	}
+	return d
+}
+
+// verdicts maps DMARC results to their names in RFC 8601.
+var verdicts = map[dmarc.Result]string{dmarc.Pass: Pass, dmarc.None: None, dmarc.Unknown: TempError, dmarc.Fail: Fail}
+
+// strictness ranks a DMARC policy. Stricter policies rank higher.
+func strictness(p dmarc.Policy) int {
+	return slices.Index([]dmarc.Policy{dmarc.PolicyNone, dmarc.Quarantine, dmarc.Reject}, p)
+}
+
+// identities returns the domains that SPF or DKIM authenticated, and those whose check failed temporarily.
+func (r *Results) identities() []dmarc.Identity {
+	var all []dmarc.Identity
+	if r.SPF.Result == Pass || r.SPF.Result == TempError {
+		all = append(all, dmarc.Identity{Domain: strings.ToLower(r.SPF.Domain), SPF: true, Unknown: r.SPF.Result == TempError})
+	}
+	for _, s := range r.DKIM {
+		if s.Result == Pass || s.Result == TempError {
+			all = append(all, dmarc.Identity{Domain: s.Domain, Unknown: s.Result == TempError})
+		}
+	}
+	return all
+}

@@ -1,0 +1,59 @@
+package sendapi
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"quorumta/queue"
+	"quorumta/queue/leader"
+	"quorumta/queue/query"
+	"quorumta/queue/search/syntax"
+)
+
+// cancel handles MessageCancel: it removes a queued message. It is idempotent.
+func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
+	response, err := s.show(ctx, &Show{ID: q.ID}) // finds only the caller's own messages
+	if err != nil {
+		return nil, err
+	}
+	if response.Message.State != "ended" {
+		removal := queue.Change{Act: queue.ActionRemove, By: "application " + callerOf(ctx).application, Reason: "cancelled"}
+		own := query.Selection{Scope: &syntax.Scope{Apps: []string{response.Message.Owner}}} // which spares blind copies
+		_, err = s.o.Queue.ChangeOne(ctx, removal, response.Message.ID, own)
+		if err != nil && !errors.Is(err, leader.ErrNotFound) {
+			return nil, err
+		}
+		if response, err = s.show(ctx, &Show{ID: q.ID}); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case response.Message.State != "ended":
+		return nil, apiErrorf(connect.CodeUnavailable, "the message is cancelled, but a delivery attempt is still in progress; retry the request to see who received it")
+	case !slices.ContainsFunc(response.History, func(e Event) bool { return e.Event.Event == "removed" }):
+		return nil, apiErrorf(connect.CodeFailedPrecondition, "the message cannot be cancelled because it has already left the queue; call MessageShow to see the outcome")
+	}
+	return &Cancelled{TooLate: possiblyDelivered(response.History)}, nil
+}
+
+// possiblyDelivered returns the sorted recipients that received the message or may have, because an attempt is
+// in doubt or unfinished.
+func possiblyDelivered(history []Event) []string {
+	got, inDoubt := map[string]bool{}, map[string]bool{}
+	for _, e := range history {
+		switch e.Event.Event {
+		case "claimed", "delivered":
+			got[e.Recipient] = true
+		case "in_doubt":
+			inDoubt[e.Recipient] = true
+		case "returned", "deferred", "failed", "expired":
+			delete(got, e.Recipient)
+		}
+	}
+	maps.Copy(got, inDoubt)
+	return append([]string{}, slices.Sorted(maps.Keys(got))...)
+}

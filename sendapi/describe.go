@@ -1,0 +1,34 @@
+package sendapi
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"quorumta/admin/api"
+)
+
+// maxShownSuppressions limits the suppressions that DescribeApplication lists.
+const maxShownSuppressions = 100
+
+// DescribeApplication returns an application's webhooks and newest suppressions, for display to operators.
+func (s *Server) DescribeApplication(application string) api.Application {
+	out := api.Application{Name: application, Webhooks: []api.ApplicationWebhook{}, Suppressions: []api.Suppression{}}
+	for _, w := range s.webhooksOf(application) {
+		one := api.ApplicationWebhook{Name: w.Name, Events: w.Events, LastResponse: w.Answered, At: w.At, Accepted: strings.HasPrefix(w.Answered, "2")}
+		one.Waiting = w.Waiting
+		one.Failure = w.Failure
+		if u, err := url.Parse(w.URL); err == nil {
+			one.Host = u.Host
+		}
+		out.Webhooks = append(out.Webhooks, one)
+	}
+	for _, n := range s.o.Queue.Notes(suppressionPrefix(application)) {
+		x := toSuppression(n)
+		out.Suppressions = append(out.Suppressions, api.Suppression{Address: x.Address, Reason: x.Why, Since: x.Since, Until: x.Until})
+	}
+	out.Suppressed = len(out.Suppressions)
+	slices.SortStableFunc(out.Suppressions, func(a, b api.Suppression) int { return b.Since.Compare(a.Since.Time) })
+	out.Suppressions = out.Suppressions[:min(len(out.Suppressions), maxShownSuppressions)]
+	return out
+}

@@ -1,0 +1,150 @@
+package sendapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"connectrpc.com/connect"
+
+	"quorumta/internal/timeutil"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/leader"
+)
+
+const (
+	// lookupTimeout is how long the lookup of an idempotency key waits for a failover.
+	lookupTimeout = 10 * time.Second
+	lookupPause   = 50 * time.Millisecond
+)
+
+// findOriginal returns the message that was accepted under the client's idempotency key, or nil.
+// It fails with already_exists if that message has different content.
+func (s *Server) findOriginal(ctx context.Context, c *Client) (*event.Accepted, error) {
+	if c.Fingerprint == nil {
+		return nil, nil
+	}
+	for deadline := time.Now().Add(lookupTimeout); ; {
+		id, err := s.o.Queue.Find(ctx, c.Fingerprint)
+		if err == nil {
+			return s.checkSameContent(ctx, c, id)
+		}
+		if time.Now().After(deadline) || s.o.Queue.Await(ctx) != nil || !timeutil.Sleep(ctx, lookupPause) {
+			return nil, apiErrorf(connect.CodeUnavailable, "cannot look up the idempotency key (%w); retry the request", err)
+		}
+	}
+}
+
+// checkSameContent returns the message with the given ID, or nil if there is none or its history has expired.
+// It fails with already_exists if the client's request has different content.
+func (s *Server) checkSameContent(ctx context.Context, c *Client, id mail.MessageID) (*event.Accepted, error) {
+	if id == "" {
+		return nil, nil
+	}
+	_, history, err := s.o.Queue.Show(ctx, id)
+	if errors.Is(err, leader.ErrNotFound) || err == nil && len(history) == 0 {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	original, ok := history[0].Event.(*event.Accepted)
+	// The hash of the request is unreadable once its encryption key has been retired. The key then decides alone.
+	if ok && !original.Concealed() && original.Application.Said != c.Said {
+		return nil, apiErrorf(connect.CodeAlreadyExists, "this idempotency key was already used for a different message (%s); use a new key", id)
+	}
+	return original, nil
+}
+
+// markRepeated turns the response into that of the original message: recipients who were suppressed only after
+// it was sent are not listed.
+func (sent *Sent) markRepeated(original *event.Accepted) {
+	sent.Repeated = true
+	if original == nil || len(sent.Suppressed) == 0 {
+		return
+	}
+	got := map[string]bool{}
+	for _, r := range original.Envelope.Recipients {
+		got[r.Address.String()] = true
+	}
+	sent.Suppressed = slices.DeleteFunc(sent.Suppressed, func(address string) bool { return got[address] })
+}
+
+// contentHash returns the SHA-256 of the request's JSON without its idempotency key. The hash is
+// stored with the message, so the encoding must not change. The bodies and attachments are hashed in
+// pieces, because they are large, and escaping can make a body six times as long.
+func (q *Send) contentHash() (event.DedupKey, error) {
+	head, err1 := json.Marshal(Send{From: q.From, To: q.To, Cc: q.Cc, Bcc: q.Bcc, ReplyTo: q.ReplyTo, Subject: q.Subject})
+	headers, err2 := json.Marshal(Send{Headers: q.Headers})
+	tail, err3 := json.Marshal(Send{Tags: q.Tags, SendAt: q.SendAt})
+	emptyHead := []byte(`{"from":"","to":null`)
+	h := sha256.New()
+	h.Write(bytes.TrimSuffix(head, []byte("}")))
+	writeStringField(h, "text", q.Text)
+	writeStringField(h, "html", q.HTML)
+	writeAttachmentsField(h, q.Attachments)
+	h.Write(bytes.TrimSuffix(bytes.TrimPrefix(headers, emptyHead), []byte("}")))
+	if len(q.Raw) > 0 {
+		_, _ = io.WriteString(h, `,"raw":`)
+		writeBytes(h, q.Raw)
+	}
+	h.Write(bytes.TrimPrefix(tail, emptyHead))
+	return event.DedupKey(h.Sum(nil)), errors.Join(err1, err2, err3)
+}
+
+// writeAttachmentsField writes what json.Marshal writes for Send.Attachments. w must not fail.
+func writeAttachmentsField(w io.Writer, attachments []Attachment) {
+	if len(attachments) == 0 {
+		return
+	}
+	separator := `,"attachments":[`
+	for _, a := range attachments {
+		text, _ := json.Marshal(Attachment{Name: a.Name, Type: a.Type, ContentID: a.ContentID}) // strings can be encoded
+		before, after, _ := strings.Cut(string(text), `"data":null`)
+		_, _ = io.WriteString(w, separator+before+`"data":`)
+		writeBytes(w, a.Data)
+		_, _ = io.WriteString(w, after)
+		separator = ","
+	}
+	_, _ = io.WriteString(w, "]")
+}
+
+// writeBytes writes what json.Marshal writes for data. w must not fail.
+func writeBytes(w io.Writer, data []byte) {
+	if data == nil {
+		_, _ = io.WriteString(w, "null")
+		return
+	}
+	_, _ = io.WriteString(w, `"`)
+	encoder := base64.NewEncoder(base64.StdEncoding, w)
+	_, _ = encoder.Write(data)
+	_ = encoder.Close()
+	_, _ = io.WriteString(w, `"`)
+}
+
+// writeStringField writes what json.Marshal writes for a later field with omitempty. w must not fail.
+func writeStringField(w io.Writer, name, value string) {
+	if value == "" {
+		return
+	}
+	_, _ = io.WriteString(w, `,"`+name+`":"`)
+	for value != "" {
+		n := min(len(value), smallRequestBytes)
+		for n < len(value) && !utf8.RuneStart(value[n]) {
+			n++
+		}
+		quoted, _ := json.Marshal(value[:n]) // every string can be encoded
+		_, _ = w.Write(quoted[1 : len(quoted)-1])
+		value = value[n:]
+	}
+	_, _ = io.WriteString(w, `"`)
+}

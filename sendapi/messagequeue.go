@@ -1,0 +1,187 @@
+package sendapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/leader"
+	"quorumta/queue/query"
+)
+
+// maxRejectedEvents limits the messages whose rejected events await a retry. They do not block the events of other
+// messages.
+const maxRejectedEvents = 100_000
+
+// errEventRejected means that the webhook endpoint responded but rejected the event.
+var errEventRejected = errors.New("the webhook endpoint rejected the event")
+
+// messageQueue is the queue of one message's pending events.
+type messageQueue struct {
+	id mail.MessageID
+	// events carry their History until the first of them is rejected.
+	events  []query.ApplicationEvent
+	refused bool
+	// visible belongs to the History of the event that was handled last, or is nil.
+	visible *visibleHistory
+	// from is the position to resume from if the lane is lost. number is its sequence number.
+	from    positions
+	number  uint64
+	next    time.Time
+	backoff time.Duration
+	// failure is the response to the last failed attempt.
+	failure string
+}
+
+// processDue handles the lanes that are due, several at a time: first those without a failure, and then
+// retries for a limited time.
+func (f *follower) processDue(ctx context.Context) {
+	now, refused := time.Now(), 0
+	var fresh, retries []*messageQueue
+	for _, l := range f.lanes {
+		if l.refused {
+			refused++
+		}
+		if l.next.After(now) {
+			continue
+		}
+		if l.backoff == 0 {
+			fresh = append(fresh, l)
+		} else {
+			retries = append(retries, l)
+		}
+	}
+	order := func(a, b *messageQueue) int { return cmp.Compare(a.number, b.number) }
+	slices.SortFunc(fresh, order)
+	slices.SortFunc(retries, func(a, b *messageQueue) int { return cmp.Or(a.next.Compare(b.next), order(a, b)) })
+	for batch := range slices.Chunk(fresh, maxParallelQueues) {
+		f.processLanes(ctx, batch, refused >= maxRejectedEvents)
+	}
+	for batch := range slices.Chunk(retries, maxParallelQueues) {
+		if time.Since(now) > webhookPollInterval {
+			break // go back to reading new events
+		}
+		f.processLanes(ctx, batch, refused >= maxRejectedEvents)
+	}
+	maps.DeleteFunc(f.lanes, func(_ mail.MessageID, l *messageQueue) bool { return len(l.events) == 0 })
+	f.backlog = backlogOf(f.lanes)
+}
+
+// backlogOf describes the lanes that await a retry.
+func backlogOf(lanes map[mail.MessageID]*messageQueue) (b backlog) {
+	var oldest *messageQueue
+	for _, l := range lanes {
+		if l.backoff == 0 {
+			continue
+		}
+		b.Waiting++
+		if oldest == nil || l.number < oldest.number {
+			oldest = l
+			b.Failure = l.failure
+		}
+	}
+	return b
+}
+
+// processLanes handles lanes concurrently and records the latest response.
+func (f *follower) processLanes(ctx context.Context, lanes []*messageQueue, full bool) {
+	var mu sync.Mutex
+	var working sync.WaitGroup
+	for _, l := range lanes {
+		working.Go(func() {
+			response := f.processLane(ctx, l, full)
+			mu.Lock()
+			defer mu.Unlock()
+			if response != "" {
+				f.LastResponse, f.At = response, time.Now().UTC().Truncate(time.Second)
+			}
+		})
+	}
+	working.Wait()
+}
+
+// processLane handles a lane's events until one fails, and then schedules a retry. It returns the last
+// response. If full is set, newly rejected events are dropped.
+func (f *follower) processLane(ctx context.Context, l *messageQueue, full bool) (response string) {
+	for len(l.events) > 0 && ctx.Err() == nil {
+		t := &l.events[0]
+		lastResponse, err := "", f.reloadHistory(ctx, l)
+		if errors.Is(err, leader.ErrNotFound) { // expired from the history
+			l.events = nil
+			return response
+		}
+		if err == nil {
+			e := newAppEvent(t, l.visible)
+			l.visible = e.visible
+			lastResponse, err = f.handle(ctx, e)
+		}
+		response = cmp.Or(lastResponse, response)
+		if err == nil {
+			l.removeFirst()
+			l.backoff, l.refused = 0, false
+			continue
+		}
+		if ctx.Err() != nil {
+			return response
+		}
+		refused := errors.Is(err, errEventRejected)
+		attrs := []any{"application", f.application, "webhook", f.name, "id", l.id, "error", err}
+		if full && refused && !l.refused {
+			f.s.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", attrs...)
+			l.removeFirst()
+			continue
+		}
+		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History() {
+			f.s.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", attrs...)
+			l.removeFirst()
+			continue
+		}
+		l.failure = cmp.Or(lastResponse, l.failure)
+		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
+		l.next = time.Now().Add(l.backoff)
+		if l.refused = l.refused || refused; l.refused {
+			l.dropHistory()
+		}
+		f.s.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(attrs, "next", l.backoff.String())...)
+		return response
+	}
+	return response
+}
+
+// removeFirst removes the oldest event. It clears the event, because the array would retain its history.
+func (l *messageQueue) removeFirst() {
+	clear(l.events[:1])
+	l.events = l.events[1:]
+}
+
+// dropHistory frees the histories of the lane's events. reloadHistory restores them.
+func (l *messageQueue) dropHistory() {
+	l.visible = nil
+	for i := range l.events {
+		l.events[i].History = nil
+	}
+}
+
+// reloadHistory reads the message's history again if dropHistory has freed it.
+func (f *follower) reloadHistory(ctx context.Context, l *messageQueue) error {
+	if !slices.ContainsFunc(l.events, func(t query.ApplicationEvent) bool { return t.History == nil }) {
+		return nil
+	}
+	_, history, err := f.show(ctx, l.id)
+	if err != nil {
+		return err
+	}
+	for i := range l.events {
+		if l.events[i].Record >= len(history) {
+			return fmt.Errorf("cannot call the webhook: the event is missing from the history of message %s (the history has only %d records)", l.id, len(history))
+		}
+		l.events[i].History = history
+	}
+	return nil
+}

@@ -1,0 +1,183 @@
+package sendapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"quorumta/admin"
+	"quorumta/admin/api"
+	"quorumta/mail"
+	"quorumta/policy/providers"
+	"quorumta/queue"
+	"quorumta/queue/event"
+	"quorumta/queue/kv"
+	"quorumta/queue/state"
+)
+
+const (
+	// maxSuppressed limits the number of one application's suppressions; the queue limits their size. Before
+	// format version 11, applications together may use 1/suppressedShare of all entries, because operators need
+	// some too.
+	maxSuppressed   = 10_000
+	suppressedShare = 2
+	// maxReasonLen limits the stored text of a host's reply, in bytes.
+	maxReasonLen = 200
+)
+
+// suppressionPrefix returns the key prefix of an application's suppressions.
+func suppressionPrefix(application string) string {
+	return admin.SuppressionKeyPrefix + application + "/"
+}
+
+// suppressionKey returns the key of an application's suppression of a.
+func suppressionKey(application string, a mail.Address) string {
+	return suppressionPrefix(application) + a.Key()
+}
+
+// toSuppression converts a stored entry to its API form.
+func toSuppression(n state.Entry) Suppression {
+	var v admin.SuppressionValue
+	_ = json.Unmarshal([]byte(n.Value), &v) // written by this package
+	out := Suppression{Address: v.Address, EventID: v.EventID, Why: n.Why, Since: api.Time{Time: n.At}}
+	if !n.Until.IsZero() {
+		out.Until = &api.Time{Time: n.Until}
+	}
+	return out
+}
+
+// suppressionList handles SuppressionList: it returns a page of the caller's suppressions.
+func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Suppressions, error) {
+	limit, err := pageLimit(q.Limit)
+	if err != nil {
+		return nil, err
+	}
+	prefix := suppressionPrefix(callerOf(ctx).application)
+	out := &Suppressions{Suppressions: []Suppression{}}
+	last := ""
+	for _, n := range s.o.Queue.Notes(prefix) {
+		address := strings.TrimPrefix(n.Key, prefix)
+		if address <= q.Cursor {
+			continue
+		}
+		if len(out.Suppressions) == limit {
+			out.Cursor = last
+			break
+		}
+		out.Suppressions, last = append(out.Suppressions, toSuppression(n)), address
+	}
+	return out, nil
+}
+
+// suppressionAdd handles SuppressionAdd: it suppresses an address for the caller.
+func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppression, error) {
+	mailbox, err := parseMailbox("address", q.Address)
+	if err != nil {
+		return nil, err
+	}
+	var until time.Time
+	if q.Until != nil {
+		if until = q.Until.Time; !until.After(s.now()) {
+			return nil, invalidArgumentf("until: must be in the future")
+		}
+	}
+	return s.suppress(ctx, callerOf(ctx).application, mailbox.Address, state.Entry{Why: q.Why, Until: until}, "")
+}
+
+// suppress commits a suppression of a for the application. n supplies the reason and expiry.
+func (s *Server) suppress(ctx context.Context, application string, a mail.Address, n state.Entry, eventID string) (*Suppression, error) {
+	n.Key, n.By = suppressionKey(application, a), "application "+application
+	if _, known := s.o.Queue.LookupNote(n.Key); !known {
+		if err := s.checkSuppressionCount(application); err != nil {
+			return nil, err
+		}
+	}
+	value, err := json.Marshal(admin.SuppressionValue{Address: a.String(), EventID: eventID})
+	if err != nil {
+		return nil, err
+	}
+	n.Value = string(value)
+	if err := s.o.Queue.NoteBy(ctx, n); err != nil {
+		return nil, err
+	}
+	n.At = s.now()
+	out := toSuppression(n)
+	return &out, nil
+}
+
+// checkSuppressionCount returns an ErrNoteNoRoom if the application may not add another suppression.
+func (s *Server) checkSuppressionCount(application string) error {
+	q := s.o.Queue
+	switch {
+	case len(q.Notes(suppressionPrefix(application))) >= maxSuppressed:
+		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", kv.ErrFull, application, maxSuppressed)
+	case !q.NoteBudgetsApply() && len(q.Notes(admin.SuppressionKeyPrefix)) >= q.NoteCapacity()/suppressedShare:
+		return fmt.Errorf("%w: all applications share one limit until the cluster's upgrade is finished", kv.ErrFull)
+	}
+	return nil
+}
+
+// IsSuppressed reports whether an application has suppressed an address. It reads this node's cache.
+func IsSuppressed(q *queue.Queue, application string, a mail.Address) bool {
+	_, ok := q.LookupNote(suppressionKey(application, a))
+	return ok
+}
+
+// suppressionEnd handles SuppressionEnd: it removes one of the caller's suppressions.
+func (s *Server) suppressionEnd(ctx context.Context, q *SuppressionEnd) (*Done, error) {
+	application := callerOf(ctx).application
+	return &Done{}, removeSuppression(ctx, s.o.Queue, application, q.Address, "application "+application)
+}
+
+// removeSuppression removes an application's suppression of an address, and records who did so.
+func removeSuppression(ctx context.Context, q *queue.Queue, application, address, by string) error {
+	// Older versions stored an address with the invisible characters that parseMailbox removes.
+	if exact, err := mail.ParseAddress(address); err == nil && IsSuppressed(q, application, exact) {
+		return q.Unnote(ctx, suppressionKey(application, exact), by, "")
+	}
+	mailbox, err := parseMailbox("address", address)
+	if err != nil {
+		return err
+	}
+	return q.Unnote(ctx, suppressionKey(application, mailbox.Address), by, "")
+}
+
+// causesSuppression reports whether an event should cause its recipients to be suppressed: it is a complaint, or shows
+// that the mailbox does not exist.
+func causesSuppression(table *providers.Table, e event.Event) bool {
+	missing := func(host string, stage providers.Stage, r mail.Reply) bool {
+		return table.Classify(providers.Source{Provider: table.ProviderOf(host).Name, Relay: true, Stage: stage}, r).Action == providers.Suppress
+	}
+	switch e := e.(type) {
+	case *event.Failed:
+		return e.Error == event.ErrorRecipient && missing(e.Attempt.Host, providers.AtRcpt, e.Attempt.Reply)
+	case *event.BounceReceived:
+		r := e.Reply
+		if r.Code == 0 && strings.HasPrefix(r.Enhanced, "5.") { // the bounce has a status but quotes no reply
+			r.Code = 550
+		}
+		// A failure for one member of a list says nothing about the list.
+		return e.Final == "" && missing("", providers.AnyStage, r)
+	case *event.ComplaintReceived:
+		return true
+	}
+	return false
+}
+
+// isAboutSender reports whether the failure e of rcpt is really about the sender of the message, whose first event
+// is first.
+func isAboutSender(first, e event.Event, rcpt mail.Address) bool {
+	accepted, ok := first.(*event.Accepted)
+	if !ok {
+		return false
+	}
+	switch e := e.(type) {
+	case *event.Failed:
+		return providers.NamesOnlySender(e.Attempt.Reply, accepted.Envelope.From, rcpt)
+	case *event.BounceReceived:
+		return providers.NamesOnlySender(e.Reply, accepted.Envelope.From, rcpt)
+	}
+	return false
+}

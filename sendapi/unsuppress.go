@@ -1,0 +1,21 @@
+package sendapi
+
+import (
+	"context"
+	"time"
+
+	"quorumta/admin"
+	"quorumta/mail"
+	"quorumta/queue"
+)
+
+// RemoveMistakenSuppression removes an application's suppression of an address if a bounce of at most the given age
+// caused it. Suppressions that the application added, or that a complaint caused, stay.
+func RemoveMistakenSuppression(ctx context.Context, q *queue.Queue, application string, a mail.Address, age time.Duration) error {
+	const clockTolerance = 5 * time.Second
+	n, ok := q.LookupNote(suppressionKey(application, a))
+	if !ok || admin.IsOptOut(n) || q.Time().Sub(n.At) > age+clockTolerance {
+		return nil
+	}
+	return q.Unnote(ctx, n.Key, "circuit breaker", "the next hop was rejecting every recipient")
+}

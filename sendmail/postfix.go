@@ -1,0 +1,228 @@
+package sendmail
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// postfixQueueDir is Postfix's default queue directory.
+const postfixQueueDir = "/var/spool/postfix"
+
+// importPostfixQueue submits the messages left in the queue of a stopped Postfix, and removes each file once
+// it has been submitted or spooled. Held messages are skipped unless their directory is named.
+func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
+	if text, err := os.ReadFile(filepath.Join(dir, "pid/master.pid")); err == nil {
+		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
+		if strings.TrimSpace(string(name)) == "master" && syscall.Kill(pid, 0) == nil {
+			return exitErrorf(exitUnavailable, "Postfix is still running and may deliver these messages itself; run postfix stop first")
+		}
+	}
+	if _, err := os.Stat(dir); err != nil {
+		return exitErrorf(exitUnavailable, "cannot read a Postfix queue: %v", err)
+	}
+	dirs := []string{dir + "/"} // the slash makes WalkDir follow a symbolic link
+	if _, err := os.Stat(filepath.Join(dir, "deferred")); err == nil {
+		dirs = nil
+		for _, name := range []string{"maildrop", "incoming", "active", "deferred"} {
+			dirs = append(dirs, filepath.Join(dir, name))
+		}
+	}
+	sent, left := 0, 0
+	for _, dir := range dirs {
+		receives := slices.Contains([]string{"maildrop", "incoming"}, filepath.Base(dir))
+		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+			if err != nil || ctx.Err() != nil || !e.Type().IsRegular() {
+				return errors.Join(err, ctx.Err())
+			}
+			switch info, failed := e.Info(); {
+			case failed != nil:
+				return failed
+			case info.Mode()&0o100 != 0:
+				err = p.submitQueueFile(ctx, path)
+			case receives: // incomplete file, never acknowledged to the client
+				return nil
+			default:
+				err = errQueueFile
+			}
+			if err != nil {
+				left++
+				fmt.Fprintf(p.err, "%s was not sent: %v\n", path, err)
+				return nil
+			}
+			sent++
+			return os.Remove(path)
+		})
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	fmt.Fprintf(p.out, "%d messages sent, %d remain in %s\n", sent, left, dir)
+	if hold := filepath.Join(dir, "hold"); len(dirs) > 1 && containsFiles(hold) {
+		fmt.Fprintf(p.out, "Held mail also remains; to send it, run: quorumta-client postfix %s\n", hold)
+	}
+	if left > 0 {
+		return exitErrorf(exitTempFail, "some messages were not sent; fix the errors above and run the command again")
+	}
+	return nil
+}
+
+// containsFiles reports whether there is a regular file in or below dir.
+func containsFiles(dir string) bool {
+	entries, _ := os.ReadDir(dir) // it need not exist
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Type().IsRegular() || e.IsDir() && containsFiles(filepath.Join(dir, e.Name()))
+	})
+}
+
+// submitQueueFile submits the message in a Postfix queue file to its remaining recipients.
+func (p *program) submitQueueFile(ctx context.Context, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	l := &queueFile{file: f}
+	from, to, err := l.readEnvelope()
+	if err != nil || len(to) == 0 { // no recipients remain if to is empty
+		return err
+	}
+	c, err := ParseCommandLine("sendmail", append([]string{"-i", "-G", "-f", from, "--"}, to...))
+	if err != nil {
+		return err
+	}
+	one := *p
+	one.in = l
+	return one.deliver(ctx, c)
+}
+
+// queueFile reads a Postfix queue file. Each record consists of a type byte, a length in 7-bit groups with the
+// lowest first, and that many bytes. Postfix's rec_type.h lists the types.
+type queueFile struct {
+	file      *os.File
+	in        *bufio.Reader
+	jumps     int
+	remaining []byte // unread rest of the current line
+	started   bool
+	ended     bool
+}
+
+const (
+	recordFrom      = 'S'
+	recordRecipient = 'R'
+	recordContent   = 'M'
+	recordLine      = 'N'
+	recordPart      = 'L' // part of a long line
+	recordExtracted = 'X'
+	recordPointer   = 'p'
+	recordEnd       = 'E'
+	// maxRecordSize and maxJumps limit the work that a corrupt file can cause.
+	maxRecordSize = 1 << 20
+	maxJumps      = 100_000
+)
+
+var errQueueFile = errors.New("incomplete or invalid Postfix queue file")
+
+// nextRecord returns the next record, following the pointer records that milter edits leave.
+func (f *queueFile) nextRecord() (kind byte, text []byte, err error) {
+	for {
+		if kind, err = f.in.ReadByte(); err != nil {
+			return 0, nil, errQueueFile
+		}
+		length := 0
+		for shift := 0; ; shift += 7 {
+			b, err := f.in.ReadByte()
+			if err != nil || shift > 28 {
+				return 0, nil, errQueueFile
+			}
+			if length |= int(b&0x7f) << shift; b < 0x80 {
+				break
+			}
+		}
+		if length > maxRecordSize {
+			return 0, nil, errQueueFile
+		}
+		text = make([]byte, length)
+		if _, err := io.ReadFull(f.in, text); err != nil {
+			return 0, nil, errQueueFile
+		}
+		if kind != recordPointer {
+			return kind, text, nil
+		}
+		at, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+		if f.jumps++; err != nil || f.jumps > maxJumps {
+			return 0, nil, errQueueFile
+		}
+		if at > 0 {
+			if err := f.seek(at); err != nil {
+				return 0, nil, err
+			}
+		}
+	}
+}
+
+// seek continues reading at the given file offset.
+func (f *queueFile) seek(at int64) error {
+	if _, err := f.file.Seek(at, io.SeekStart); err != nil {
+		return err
+	}
+	f.in = bufio.NewReader(f.file)
+	return nil
+}
+
+// readEnvelope reads the whole file to find the sender and the undelivered recipients, then rewinds it.
+func (f *queueFile) readEnvelope() (from string, to []string, err error) {
+	if err := f.seek(0); err != nil {
+		return "", nil, err
+	}
+	for {
+		switch kind, text, err := f.nextRecord(); {
+		case err != nil:
+			return "", nil, err
+		case kind == recordFrom:
+			if from = string(text); from == "" {
+				from = "<>"
+			}
+		case kind == recordRecipient:
+			to = append(to, string(text))
+		case kind == recordEnd:
+			f.jumps = 0
+			return from, to, f.seek(0)
+		}
+	}
+}
+
+// Read implements io.Reader for the message content, with LF line endings.
+func (f *queueFile) Read(b []byte) (int, error) {
+	for len(f.remaining) == 0 {
+		if f.ended {
+			return 0, io.EOF
+		}
+		kind, text, err := f.nextRecord()
+		switch {
+		case err != nil:
+			return 0, err
+		case kind == recordContent:
+			f.started = true
+		case kind == recordExtracted || kind == recordEnd:
+			f.ended = true
+		case f.started && kind == recordLine:
+			f.remaining = append(text, '\n')
+		case f.started && kind == recordPart:
+			f.remaining = text
+		}
+	}
+	n := copy(b, f.remaining)
+	f.remaining = f.remaining[n:]
+	return n, nil
+}

@@ -1,0 +1,222 @@
+package submit
+
+import (
+	"bufio"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// DropDir is the path of a drop directory.
+type DropDir string
+
+// MessageFile is an open message file in a drop directory.
+type MessageFile struct {
+	Message
+	// Owner is the UID of the account that submitted the message.
+	Owner uint32
+	file  *os.File
+}
+
+// errNotMessageFile is returned for a file that is not a valid message file. The condition is permanent.
+var errNotMessageFile = errors.New("the file is not a message saved by quorumta-client")
+
+// fileHeader is the JSON first line of a message file. The content follows it.
+type fileHeader struct {
+	Message
+	Size int64 `json:"size"`
+	// Owner is trusted only if the reading process owns the file. It is set for partly submitted messages and
+	// for bounces.
+	Owner *uint32 `json:"owner,omitempty"`
+}
+
+// maxFileHeaderBytes is the maximum length of the first line in octets, enough for about 100,000 recipients.
+const maxFileHeaderBytes = 8 << 20
+
+// messageFilePattern matches the name of a message file.
+var messageFilePattern = regexp.MustCompile(`^[a-z2-7]{26}$`)
+
+// Put stores a message. If it returns nil, the message survives a power loss.
+func (d DropDir) Put(m *Message) error { return d.writeMessage(fileHeader{Message: *m}) }
+
+// writeMessage durably stores a message under a new random name.
+func (d DropDir) writeMessage(line fileHeader) error {
+	line.Size = line.Content.Size()
+	name := strings.ToLower(rand.Text())
+	hidden := filepath.Join(string(d), "."+name)
+	file, err := os.OpenFile(hidden, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return fmt.Errorf("cannot save the message: %w", err)
+	}
+	err = errors.Join(d.writeContent(file, &line), file.Sync())
+	if err == nil {
+		err = os.Rename(hidden, filepath.Join(string(d), name))
+	}
+	if err != nil {
+		return fmt.Errorf("cannot save the message: %w", errors.Join(err, file.Close(), os.Remove(hidden)))
+	}
+	// The caller retries after a failure, so the file must not remain.
+	if err := errors.Join(d.syncName(file), file.Close()); err != nil {
+		return fmt.Errorf("cannot save the message: %w", errors.Join(err, d.remove(name)))
+	}
+	return nil
+}
+
+// writeContent makes file readable for the directory's owner and writes the first line and the content to it.
+func (d DropDir) writeContent(file *os.File, line *fileHeader) error {
+	if err := file.Chmod(d.fileMode(file)); err != nil {
+		return err
+	}
+	w := bufio.NewWriter(file)
+	if err := json.NewEncoder(w).Encode(line); err != nil {
+		return err
+	}
+	if _, err := io.Copy(w, io.NewSectionReader(line.Content, 0, line.Size)); err != nil {
+		return err
+	}
+	return w.Flush()
+}
+
+// fileMode returns 0640 if the file has the directory's group, and otherwise 0644. A world-readable file is
+// still private, because only the directory's owner can learn its random name.
+func (d DropDir) fileMode(file *os.File) fs.FileMode {
+	dir, err := os.Stat(string(d))
+	if err != nil {
+		return 0o644
+	}
+	own, err := file.Stat()
+	if err != nil || own.Sys().(*syscall.Stat_t).Gid != dir.Sys().(*syscall.Stat_t).Gid {
+		return 0o644
+	}
+	return 0o640
+}
+
+// syncName makes a file's directory entry durable. An account that cannot read the directory syncs the whole
+// file system instead.
+func (d DropDir) syncName(file *os.File) error {
+	dir, err := os.Open(string(d))
+	if errors.Is(err, fs.ErrPermission) {
+		return os.NewSyscallError("syncfs", unix.Syncfs(int(file.Fd())))
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// Names returns the names of the complete message files.
+func (d DropDir) Names() ([]string, error) {
+	all, err := d.listFiles()
+	return slices.DeleteFunc(all, func(name string) bool { return name[0] == '.' }), err
+}
+
+// listFiles returns the names of all message files, including incomplete ones.
+func (d DropDir) listFiles() ([]string, error) {
+	dir, err := os.Open(string(d))
+	if err != nil {
+		return nil, err
+	}
+	all, err := dir.Readdirnames(-1)
+	all = slices.DeleteFunc(all, func(name string) bool { return !messageFilePattern.MatchString(strings.TrimPrefix(name, ".")) })
+	return all, errors.Join(err, dir.Close())
+}
+
+// abandonedAge is the age at which an incomplete file is assumed to have no writer.
+const abandonedAge = 24 * time.Hour
+
+// removeAbandoned removes old incomplete files. Their senders were never told that the mail had been accepted.
+func (d DropDir) removeAbandoned(now time.Time) error {
+	all, err := d.listFiles()
+	for _, name := range all {
+		info, statErr := os.Lstat(filepath.Join(string(d), name))
+		if name[0] == '.' && statErr == nil && now.Sub(info.ModTime()) > abandonedAge {
+			err = errors.Join(err, d.remove(name))
+		}
+	}
+	return err
+}
+
+// Open opens a message file, which the caller must close. It returns errNotMessageFile for any other kind of file.
+func (d DropDir) Open(name string) (*MessageFile, error) {
+	// Do not block on a FIFO or follow a symbolic link.
+	file, err := os.OpenFile(filepath.Join(string(d), name), os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	if errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENXIO) {
+		return nil, errNotMessageFile
+	}
+	if err != nil {
+		return nil, err
+	}
+	w, err := readMessageFile(file)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return w, nil
+}
+
+// readMessageFile validates an open message file and parses its first line.
+func readMessageFile(file *os.File) (*MessageFile, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || !info.Mode().IsRegular() || stat.Nlink != 1 {
+		return nil, errNotMessageFile
+	}
+	r := bufio.NewReader(io.LimitReader(file, maxFileHeaderBytes))
+	text, err := r.ReadBytes('\n')
+	if err != nil && err != io.EOF {
+		return nil, err
+	}
+	var line fileHeader
+	if json.Unmarshal(text, &line) != nil || int64(len(text))+line.Size != info.Size() || line.Size < 0 || len(line.To) == 0 {
+		return nil, errNotMessageFile
+	}
+	w := &MessageFile{Message: line.Message, Owner: stat.Uid, file: file}
+	if line.Owner != nil && int(stat.Uid) == os.Geteuid() {
+		w.Owner = *line.Owner
+	}
+	w.Content = io.NewSectionReader(file, int64(len(text)), line.Size)
+	return w, nil
+}
+
+// owner returns the UID of the account that submitted a message. For an invalid file it returns the file's
+// owner.
+func (d DropDir) owner(name string) (uint32, error) {
+	info, err := os.Lstat(filepath.Join(string(d), name))
+	if err != nil {
+		return 0, err
+	}
+	file := info.Sys().(*syscall.Stat_t).Uid
+	if int(file) != os.Geteuid() {
+		return file, nil
+	}
+	w, err := d.Open(name) // may be a bounce, or the remainder of another account's message
+	if err != nil {
+		return file, nil
+	}
+	return w.Owner, w.Close()
+}
+
+// Close closes the message file without removing it.
+func (m *MessageFile) Close() error { return m.file.Close() }
+
+// remove deletes a message file.
+func (d DropDir) remove(name string) error { return os.Remove(filepath.Join(string(d), name)) }
+
+// setAside renames a file that cannot be processed, so that it is kept but ignored from now on.
+func (d DropDir) setAside(name string) error {
+	return os.Rename(filepath.Join(string(d), name), filepath.Join(string(d), ".aside-"+name))
+}

@@ -1,0 +1,329 @@
+package submit
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"quorumta/internal/timeutil"
+)
+
+// MERGED(maildrop) stores messages in a local drop directory while no node accepts them, and forwards them later.
+//
+// The directory has mode 3733 or 1733: anyone can create a file, but only the directory's owner can list it.
+// File contents are therefore untrusted. The sender is the account that owns the file, and only regular files
+// with a single link are read.
+//
+// A file is written under a name that starts with a dot, synced and then renamed. The rename is durable when
+// Put returns. The file is removed after a node has accepted the message. A crash between acceptance and
+// removal sends the message again, with the same Message-ID, so that nodes and readers can detect the
+// duplicate.
+
+const (
+	// dropPollInterval is how often the directory is scanned. maxForwardBackoff is the longest wait before an account's
+	// messages are retried.
+	dropPollInterval  = 2 * time.Second
+	maxForwardBackoff = time.Minute
+	// cleanupInterval is how often abandoned files are removed.
+	cleanupInterval = time.Hour
+	// maxConcurrentForwards limits concurrent submissions in total, and maxPerAccount for each account.
+	maxConcurrentForwards = 16
+	maxPerAccount         = 4
+)
+
+// Forwarder submits the messages in a drop directory as soon as nodes accept them. One account's backlog or
+// deferrals do not block other accounts.
+type Forwarder struct {
+	Dir DropDir
+	// Sender returns the sender for an account's mail. It is called concurrently.
+	Sender func(owner uint32) *Sender
+	Log    *slog.Logger
+
+	// lock is held while this process is the forwarder. Only Run uses it.
+	lock *os.File
+	// owners caches the submitting account of each file from the last scan. Run and Once use it and must not
+	// run concurrently.
+	owners map[string]uint32
+
+	// mu guards done and since. done lists, by file name, the recipients that must not be submitted again.
+	mu   sync.Mutex
+	done map[string][]string
+	// since is when the current backlog began, or zero if there is none.
+	since time.Time
+}
+
+// BacklogAge returns how long the directory has continuously held mail that could not be forwarded, or 0 if
+// there is none.
+func (f *Forwarder) BacklogAge(now time.Time) time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.since.IsZero() {
+		return 0
+	}
+	return now.Sub(f.since)
+}
+
+// recordBacklog records whether messages remain after a scan, for BacklogAge.
+func (f *Forwarder) recordBacklog(left bool, now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !left {
+		f.since = time.Time{}
+	} else if f.since.IsZero() {
+		f.since = now
+	}
+}
+
+// accountState schedules the retries of one account. While busy is set, next and pause belong to the
+// submitting goroutine.
+type accountState struct {
+	busy  atomic.Bool
+	left  atomic.Bool // the last attempt left messages behind
+	next  time.Time
+	pause time.Duration
+}
+
+// Run forwards messages until ctx is canceled. It waits if the directory does not exist or another process is
+// forwarding from it.
+func (f *Forwarder) Run(ctx context.Context) {
+	defer func() {
+		if f.lock != nil {
+			_ = f.lock.Close()
+		}
+	}()
+	slots := semaphore.NewWeighted(maxConcurrentForwards)
+	accounts := map[uint32]*accountState{}
+	var offering sync.WaitGroup
+	defer offering.Wait()
+	tick := timeutil.NewAlignedTicker(dropPollInterval)
+	defer tick.Stop()
+	var cleanedAt time.Time
+	for {
+		if time.Since(cleanedAt) >= cleanupInterval {
+			cleanedAt = time.Now()
+			if err := f.Dir.removeAbandoned(cleanedAt); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				f.Log.Warn("failed to remove incomplete files from the drop directory", "folder", f.Dir, "error", err)
+			}
+		}
+		waiting, err := f.scanIfLockHeld()
+		left := err != nil
+		for owner, names := range waiting {
+			t := accounts[owner]
+			if t == nil {
+				t = &accountState{pause: dropPollInterval}
+				accounts[owner] = t
+			}
+			left = left || t.left.Load()
+			if !t.busy.Load() && !time.Now().Before(t.next) {
+				t.busy.Store(true)
+				offering.Go(func() { f.forwardAccount(ctx, slots, t, names) })
+			}
+		}
+		f.recordBacklog(left, time.Now())
+		maps.DeleteFunc(accounts, func(owner uint32, t *accountState) bool { return waiting[owner] == nil && !t.busy.Load() })
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// forwardAccount submits one account's messages and schedules its next attempt, backing off if any remain.
+func (f *Forwarder) forwardAccount(ctx context.Context, slots *semaphore.Weighted, t *accountState, names []string) {
+	defer t.busy.Store(false)
+	left, err := f.forwardBatch(ctx, slots, names)
+	t.left.Store(left > 0 || err != nil)
+	if t.left.Load() {
+		t.pause = min(2*t.pause, maxForwardBackoff)
+	} else {
+		t.pause = dropPollInterval
+	}
+	t.next = time.Now().Add(t.pause)
+}
+
+// scanIfLockHeld tries to take the directory lock and returns the waiting files by account. It returns nothing
+// while another process holds the lock.
+func (f *Forwarder) scanIfLockHeld() (map[uint32][]string, error) {
+	if f.lock == nil {
+		var err error
+		if f.lock, err = f.Dir.lock(); err != nil {
+			f.Log.Error("failed to list the drop directory", "folder", f.Dir, "error", err)
+			return nil, err
+		}
+	}
+	if f.lock == nil {
+		return nil, nil
+	}
+	return f.filesByOwner()
+}
+
+// filesByOwner returns the names of the waiting messages, grouped by submitting account.
+func (f *Forwarder) filesByOwner() (map[uint32][]string, error) {
+	all, err := f.Dir.Names()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		f.Log.Error("failed to list the drop directory", "folder", f.Dir, "error", err)
+		return nil, err
+	}
+	owners, waiting := make(map[string]uint32, len(all)), map[uint32][]string{}
+	for _, name := range all {
+		owner, known := f.owners[name]
+		if !known {
+			if owner, err = f.Dir.owner(name); err != nil {
+				continue // the file's owner has removed it
+			}
+		}
+		owners[name] = owner
+		waiting[owner] = append(waiting[owner], name)
+	}
+	f.owners = owners
+	return waiting, nil
+}
+
+// forwardBatch submits one account's messages concurrently and stops after an error. It returns how many of
+// the attempted messages remain.
+func (f *Forwarder) forwardBatch(ctx context.Context, slots *semaphore.Weighted, names []string) (left int, err error) {
+	var g errgroup.Group
+	g.SetLimit(maxPerAccount)
+	var waiting atomic.Int32
+	var unresponsive atomic.Bool
+	for _, name := range names {
+		if ctx.Err() != nil || unresponsive.Load() {
+			break
+		}
+		g.Go(func() error {
+			if slots.Acquire(ctx, 1) != nil {
+				return nil // ctx was canceled
+			}
+			defer slots.Release(1)
+			// Do not interrupt a submission, because the node may already have the message.
+			remains, err := f.forwardMessage(context.WithoutCancel(ctx), name)
+			if remains {
+				waiting.Add(1)
+			}
+			if err != nil {
+				unresponsive.Store(true)
+			}
+			return err
+		})
+	}
+	err = g.Wait()
+	return int(waiting.Load()), err
+}
+
+// forwardMessage submits one message and reports whether it remains queued for some recipients. An error means
+// that it is pointless to try other messages now.
+func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bool, err error) {
+	w, err := f.Dir.Open(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // the file's owner has removed it
+		return false, nil
+	case errors.Is(err, errNotMessageFile):
+		f.Log.Warn("a file in the drop directory is not a message", "folder", f.Dir, "file", name)
+		return false, f.Dir.setAside(name)
+	case err != nil:
+		f.Log.Error("failed to read a message in the drop directory", "folder", f.Dir, "file", name, "error", err)
+		return true, nil
+	}
+	defer w.Close()
+	all := len(w.To)
+	unconfirmed := len(w.Unconfirmed)
+	if w.To = f.pendingRecipients(name, w.To); len(w.To) > 0 {
+		r, err := f.Sender(w.Owner).Send(ctx, &w.Message)
+		log := f.Log.With("file", name, "account", w.Owner, "from", w.From)
+		if err != nil && !IsInvalidMessage(err) {
+			log.Error("failed to read a message in the drop directory", "error", err)
+			return true, nil
+		}
+		log.Info("submitted a message from the drop directory", "taken", len(r.Accepted), "refused", len(r.Refused), "left", len(r.Remaining), "error", r.Err)
+		if r.Unreachable && len(r.Remaining) > 0 {
+			return true, r.Err
+		}
+		f.markDone(name, r.Accepted)
+		w.Unconfirmed = r.Unconfirmed
+		if err != nil || len(r.Refused) > 0 && w.From == "" && len(r.Remaining) == 0 {
+			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(r.Refused), "error", err)
+			return false, f.Dir.setAside(name)
+		}
+		if len(r.Refused) > 0 && w.From != "" {
+			f.writeBounce(name, w, r.Refused)
+		}
+	}
+	left := f.pendingRecipients(name, w.To)
+	if len(left) > 0 && len(left) == all && len(w.Unconfirmed) == unconfirmed {
+		return true, nil
+	}
+	return len(left) > 0, f.removeSubmitted(name, w, left)
+}
+
+// writeBounce stores a DSN for the rejected recipients in the drop directory. They count as done only once it
+// is on disk.
+func (f *Forwarder) writeBounce(name string, w *MessageFile, refused []RejectedRecipient) {
+	report := w.NewBounce(refused, strings.ToLower(rand.Text()), f.Sender(w.Owner).Host, time.Now())
+	if err := f.Dir.writeMessage(fileHeader{Message: *report, Owner: &w.Owner}); err != nil {
+		f.Log.Error("failed to write a bounce for a rejected message", "file", name, "error", err)
+		return
+	}
+	var done []string
+	for _, r := range refused {
+		done = append(done, r.To)
+	}
+	f.markDone(name, done)
+}
+
+// markDone records recipients of a file that must not be submitted again.
+func (f *Forwarder) markDone(name string, done []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.done == nil {
+		f.done = map[string][]string{}
+	}
+	f.done[name] = append(f.done[name], done...)
+}
+
+// pendingRecipients returns the recipients in all that are not marked as done for the file.
+func (f *Forwarder) pendingRecipients(name string, all []string) []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(all), func(to string) bool { return slices.Contains(f.done[name], to) })
+}
+
+// removeSubmitted removes a submitted message, after writing a new file for any remaining recipients. If that
+// fails, the finished recipients are remembered until the process exits.
+func (f *Forwarder) removeSubmitted(name string, w *MessageFile, left []string) error {
+	var err error
+	if len(left) > 0 {
+		rest := w.Message
+		rest.To = left
+		if err = f.Dir.writeMessage(fileHeader{Message: rest, Owner: &w.Owner}); err == nil {
+			f.markDone(name, left)
+		}
+	}
+	if err == nil {
+		err = f.Dir.remove(name)
+	}
+	if err != nil {
+		f.Log.Error("failed to remove a submitted message from the drop directory; delete the file, or it will be sent again after a restart", "folder", f.Dir, "file", name, "error", err)
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.done, name)
+	return nil
+}

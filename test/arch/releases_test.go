@@ -1,0 +1,34 @@
+package arch
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+
+	"quorumta/internal/testenv"
+)
+
+// The headings of the upgrade notes name every release, newest first.
+func TestDocsUpgradeNotesCoverReleases(t *testing.T) {
+	var text []byte
+	for _, name := range []string{"upgrading.md", "upgrading-older.md"} {
+		page, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(text, page...)
+	}
+	var got, want []string
+	for _, heading := range regexp.MustCompile(`(?m)^## From .*`).FindAllString(string(text), -1) {
+		for _, m := range code.FindAllStringSubmatch(heading, -1) {
+			got = append(got, m[1])
+		}
+	}
+	for _, release := range testenv.Releases {
+		want = append(want, release.Commit)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the headings in docs/upgrading.md and docs/upgrading-older.md name %q, but testenv.Releases has %q", got, want)
+	}
+}

@@ -1,0 +1,139 @@
+// Command complexity finds parsers whose cost grows faster than their input.
+//
+// It feeds repetitive input of several shapes to every parser of untrusted or operator-written text, and
+// counts the statements executed and the bytes allocated. It also checks that input ten times a parser's size
+// limit is rejected without being buffered. Counting statements requires a coverage build, which the test
+// creates:
+//
+//	go build -cover -covermode=atomic -coverpkg=./...,slices ./test/complexity
+//
+// With -length, it instead prints the CPU time of each parser's slowest shape, at a tenth of that length and
+// at the full length.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// shortLength is the size in bytes of the shorter input. The longer input is lengthFactor times that size.
+const shortLength, lengthFactor = 2 << 10, 4
+
+func main() {
+	length := flag.Int("length", 0, "print the CPU time for an input of this many `bytes` instead of checking growth")
+	of := flag.String("of", "", "run only the parsers whose name contains this `text`")
+	flag.Parse()
+	bad := 0
+	for _, r := range allReaders() {
+		if !strings.Contains(r.name, *of) || r.name == planted && *of == "" {
+			continue
+		}
+		if *length > 0 {
+			shape := r.slowestShape(*length / 100)
+			fmt.Printf("%8.3f s, and %8.3f s for ten times as much: %s, %q\n", r.timeParse(shape, *length/10).Seconds(), r.timeParse(shape, *length).Seconds(), r.name, shape)
+			continue
+		}
+		for _, shape := range r.shapes {
+			if problem := r.checkGrowth(shape); problem != "" {
+				fmt.Printf("%s: %q: %s\n", r.name, shape, problem)
+				bad++
+			}
+		}
+	}
+	for _, l := range limits() {
+		if !strings.Contains(l.name, *of) || *length > 0 {
+			continue
+		}
+		if problem := l.check(); problem != "" {
+			fmt.Printf("size limit of %s: %s\n", l.name, problem)
+			bad++
+		}
+	}
+	if bad > 0 {
+		os.Exit(1)
+	}
+}
+
+// reader is a test case: a parser and the input shapes to try on it.
+type reader struct {
+	name string
+	read func(text string)
+	// The input is prefix, then a repeated shape, then suffix. Each repetition replaces # in the shape with a
+	// different word.
+	prefix, suffix string
+	shapes         []string
+	warmedUp       bool
+}
+
+// buildInput repeats shape until it fills at least length bytes, between the reader's prefix and suffix.
+func (r *reader) buildInput(shape string, length int) string {
+	var b strings.Builder
+	b.WriteString(r.prefix)
+	for i := 0; b.Len() < len(r.prefix)+length; i++ {
+		b.WriteString(strings.ReplaceAll(shape, "#", nthWord(i)))
+	}
+	b.WriteString(r.suffix)
+	return b.String()
+}
+
+// nthWord returns a distinct word of at least three lowercase letters for each i.
+func nthWord(i int) string {
+	var b []byte
+	for ; i > 0 || len(b) < 3; i /= 26 {
+		b = append(b, byte('a'+i%26))
+	}
+	return string(b)
+}
+
+// checkGrowth compares the cost of parsing a short and a long input of the given shape. It describes the costs
+// if they grow faster than linearly, and returns "" otherwise.
+func (r *reader) checkGrowth(shape string) string {
+	small, large := r.buildInput(shape, shortLength), r.buildInput(shape, lengthFactor*shortLength)
+	if !r.warmedUp { // exclude one-time initialization
+		r.warmedUp = true
+		r.read(small)
+	}
+	none := measureCost(func() { r.read(r.buildInput(shape, 0)) })
+	a, b := measureCost(func() { r.read(small) }), measureCost(func() { r.read(large) })
+	for _, x := range []struct {
+		unit              string
+		none, small, more uint64
+		few               uint64
+	}{{"statements", none.statements, a.statements, b.statements, 200_000}, {"bytes allocated", none.octets, a.octets, b.octets, 4 << 20}} {
+		growth := float64(x.more-min(x.more, x.none)) / float64(max(x.small, x.none+1)-x.none)
+		if x.more > x.few && growth > 1.6*lengthFactor {
+			return fmt.Sprintf("cost grows faster than the input: %d %s for %d input bytes, %d for %d", x.small, x.unit, len(small), x.more, len(large))
+		}
+	}
+	return ""
+}
+
+// slowestShape returns the shape that takes the most CPU time to parse at the given length.
+func (r *reader) slowestShape(length int) (of string) {
+	longest := time.Duration(-1)
+	for _, shape := range r.shapes {
+		if cost := r.timeParse(shape, length); cost > longest {
+			longest, of = cost, shape
+		}
+	}
+	return of
+}
+
+// timeParse returns the CPU time needed to parse one input of the given shape and length.
+func (r *reader) timeParse(shape string, length int) time.Duration {
+	text := r.buildInput(shape, length)
+	start := cpuTime()
+	r.read(text)
+	return cpuTime() - start
+}
+
+// cpuTime returns the CPU time that this process has used so far.
+func cpuTime() time.Duration {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
